@@ -53,7 +53,7 @@ fn modules() -> Vec<String> {
 /// cannot have a stand-in, since the folder has its public name.
 const COMPAT_IMPORTS: [(&str, &str); 3] = [
     ("control/scaling/kind.rs", "compat::scaling as released;"),
-    ("control/worker/state.rs", "compat::scaling as released;"),
+    ("control/worker/control_loop/state.rs", "compat::scaling as released;"),
     ("tui/mod.rs", "compat::tui::"),
 ];
 

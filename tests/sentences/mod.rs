@@ -24,7 +24,7 @@ const ENUMS: [(&str, &str); 9] = [
     ("NotRemovable", include_str!("../../src/model/policy/refusal.rs")),
     ("NotChanged", include_str!("../../src/model/policy/refusal.rs")),
     ("NotReleased", include_str!("../../src/model/policy/refusal.rs")),
-    ("EventKind", include_str!("../../src/control/worker/event.rs")),
+    ("EventKind", include_str!("../../src/control/worker/control_loop/event.rs")),
     ("FindingKind", include_str!("../../src/model/findings/kind.rs")),
     ("ReleaseFinding", include_str!("../../src/model/findings/release.rs")),
     ("Problem", include_str!("../../src/model/cluster/problem.rs")),

@@ -4,7 +4,7 @@
 //! for a rollback. An addition also steps aside for a clone of an earlier one that is ready to join.
 //!
 //! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
-//! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
+//! with a `WaitingPerson` tag, and the interface in `worker::control_loop::cluster_task::waiting`. Afterwards, a
 //! recovery continues each clone from its `Handover`. That recovery needs the lock, and so does a new
 //! addition. So `attach` and `power-on` give it up before they wait for their droplet, and only leave a
 //! `SeriesHold` on their droplet.

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Driver, DriverError, unless_overdue};
 use crate::control::scaling::host_name;
-use crate::control::worker::operation::OperationRunner;
+use crate::control::worker::controller::runner::OperationRunner;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold, Urgency, WaitingPerson};
 use crate::model::policy::Refusal;

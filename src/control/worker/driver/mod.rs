@@ -9,8 +9,10 @@
 
 mod arrival;
 mod aside;
+mod error_watch;
 pub(super) mod hold;
 pub(super) mod reboots;
+pub(super) mod release;
 pub(super) mod replacement;
 mod rivals;
 mod series;
@@ -26,8 +28,8 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::ClusterController;
-use super::operation::Cancellation;
+use super::controller::ClusterController;
+use super::controller::runner::Cancellation;
 use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };

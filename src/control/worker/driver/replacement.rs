@@ -12,7 +12,7 @@ use crate::control::scaling::{
     Change, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
     ReplacementPlan, Selection, is_out_and_unneeded,
 };
-use crate::control::worker::Evaluation;
+use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
     DETACHED_TAG, Droplet, DropletId, Member, Observation, PROTECT_TAG, Role,

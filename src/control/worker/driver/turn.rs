@@ -8,7 +8,7 @@ use super::{Driver, DriverError, PATIENCE, unless_stopped};
 use crate::control::next::{
     BlockReason, Goal, Obstacle, Overload, Purpose, SeriesStep, Turn, turn,
 };
-use crate::control::worker::Evaluation;
+use crate::control::worker::controller::evaluation::Evaluation;
 use crate::model::cluster::{DropletId, Metric, Observation};
 use crate::model::policy::rule::target::is_saturated;
 use crate::util::text::capitalize;

@@ -1,0 +1,62 @@
+//! Reports when another process has ended a release, a pause or a detachment. These states are not
+//! problems, so no other event would report their end.
+
+use crate::control::scaling::Kind;
+use crate::control::worker::control_loop::event::{EventKind, MAX_LAG};
+use crate::control::worker::control_loop::state::ClusterState;
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::model::cluster::elapsed;
+use crate::model::findings::{Finding, FindingKind};
+use crate::model::release::describe_end_briefly;
+
+/// Returns an event for each state that has ended. `previous` is from before this evaluation.
+pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventKind> {
+    let observation = &evaluation.observation;
+    let mut events = Vec::new();
+
+    let was_releasing = previous.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+    if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
+        let end = describe_end_briefly(observation, &previous.spec);
+        // Word this differently from the releasing process. Otherwise a shared recording would keep
+        // only one of the two events, possibly the hidden one.
+        events.push(EventKind::done_elsewhere(None, format!("The release has ended: {end}")));
+    }
+
+    let has_pause_ended =
+        previous.findings.iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
+    if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
+        let text = "Autoscaling is no longer paused".to_owned();
+        events.push(EventKind::FindingResolved { droplet: None, text });
+    }
+
+    for finding in previous.findings.iter() {
+        if matches!(finding.kind, FindingKind::TakenOut)
+            && let Some(member) = finding.droplet.and_then(|id| observation.member(id))
+            && member.attached
+            && !evaluation.findings.iter().any(|other| other.key() == finding.key())
+            && !has_run(previous, |kind| kind == Kind::Attach || kind.is_of_release())
+        {
+            let text = format!("{} is behind the load balancer again", member.droplet.name);
+            events.push(EventKind::FindingResolved { droplet: finding.droplet, text });
+        }
+    }
+    events
+}
+
+fn is_pause(finding: &Finding) -> bool {
+    matches!(finding.kind, FindingKind::Paused { .. })
+}
+
+/// Returns true if such an operation is running here or has just ended, and so reports itself.
+fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
+    if state.running().is_some_and(|operation| is_wanted(operation.kind.id())) {
+        return true;
+    }
+
+    let Some(observation) = &state.observation else { return false };
+    let newest_first = state.events.iter().rev();
+    let mut recent = newest_first.take_while(|event| elapsed(event.at, observation.at) <= MAX_LAG);
+    recent.any(|event| {
+        matches!(&event.kind, EventKind::OperationEnded { kind, .. } if is_wanted(kind.id()))
+    })
+}

@@ -1,0 +1,448 @@
+//! Finds what is new in a refresh, so that each change is reported once.
+
+mod ends;
+mod notices;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::mem::{self, Discriminant, discriminant};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use ends::find_ends;
+use jiff::{SignedDuration, Timestamp};
+use notices::ReportedNotices;
+
+use super::event::{EventKind, NewEvent, Topic};
+use crate::control::next::Situation;
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::io::cloud::{Usage, WrongClock};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list,
+};
+use crate::model::findings::{
+    Finding, FindingKey, FindingKind, GONE, Level, ProblemList, group_findings,
+};
+use crate::model::policy::{Decision, ErrorLevel, Refusal, ScalingAction};
+
+/// Requests that fail again and again are reported after this time, and resolved after this time
+/// without a failure.
+const CALM: Duration = Duration::from_secs(300);
+
+/// Errors within this time after lasting ones are reported at once.
+const RELAPSE: Duration = Duration::from_secs(3600);
+
+/// What has already been reported, to compare the next refresh with.
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
+pub struct Changes {
+    /// The droplets of the last refresh.
+    droplets: Option<BTreeMap<DropletId, Member>>,
+    /// Droplets that our operations have added or removed, which these operations report
+    /// themselves.
+    ignored: BTreeSet<DropletId>,
+    /// The number of the last release that was seen to have ended.
+    ended_release: Option<u32>,
+    /// When the cluster was last scaled, as of the last refresh without an operation.
+    scaled_at: Option<Timestamp>,
+    /// Whether the next release was started here, so that its operation reports it.
+    pub is_release_own: bool,
+    findings: Vec<Finding>,
+    failed_requests: HashMap<FindingKey, FailedRequest>,
+    recommendation: Option<Recommendation>,
+    notices: ReportedNotices,
+    errors_lasted_at: Option<Timestamp>,
+    /// Whether the last event about errors was about unanswered requests.
+    were_errors_unanswered: bool,
+    is_clock_off: bool,
+    are_requests_low: bool,
+}
+
+/// A request for a part of the cluster that has failed recently.
+#[derive(Debug)]
+struct FailedRequest {
+    first_at: Timestamp,
+    last_at: Timestamp,
+    finding: Finding,
+}
+
+/// A decision without its numbers.
+#[derive(Debug)]
+struct Recommendation {
+    wanted: ScalingAction,
+    action: ScalingAction,
+    refusals: Vec<Discriminant<Refusal>>,
+}
+
+impl Recommendation {
+    fn new(decision: &Decision) -> Self {
+        Self {
+            wanted: decision.wanted,
+            action: decision.action,
+            refusals: decision.blocked_by.iter().map(discriminant).collect(),
+        }
+    }
+
+    /// Returns true if `other` has the same actions, and no new kind of refusal.
+    fn covers(&self, other: &Self) -> bool {
+        self.wanted == other.wanted
+            && self.action == other.action
+            && other.refusals.iter().all(|refusal| self.refusals.contains(refusal))
+    }
+}
+
+impl Changes {
+    /// Stops reporting changes of this droplet, because one of our operations works on it.
+    pub fn ignore(&mut self, droplet: DropletId) {
+        self.ignored.insert(droplet);
+    }
+
+    /// Returns what has changed since the last evaluation.
+    pub fn find(
+        &mut self,
+        evaluation: &Evaluation,
+        spec: &ClusterSpec,
+        is_autoscaling: bool,
+    ) -> Vec<NewEvent> {
+        let Evaluation { observation, decision, .. } = evaluation;
+        let situation = evaluation.situation(spec);
+
+        let mut events = self.compare_droplets(observation, spec);
+        let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
+        if is_autoscaling && observation.is_arrival_due() {
+            // This process is about to finish these clones, so the advice to repair them is needless.
+            findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
+        }
+        findings.extend(self.find_returning_errors(situation));
+        events.extend(self.compare_findings(&findings, &evaluation.problems, situation));
+        events.extend(self.notices.compare(evaluation));
+
+        if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
+            let mut event = NewEvent::from(recommendation);
+            if is_autoscaling {
+                // Only the evaluation's explanation can name the visitors as the reason.
+                event.logged_text = decision.sentence(&evaluation.explanation());
+            }
+            events.push(event);
+            let leavers = decision
+                .blocked_by
+                .iter()
+                .find_map(|refusal| refusal.describe_leavers(observation));
+            if let Some(text) = leavers {
+                events.push(NewEvent::from(EventKind::Finding {
+                    level: Level::Warning,
+                    droplet: None,
+                    text,
+                }));
+            }
+        }
+        events
+    }
+
+    /// Returns what has changed in a group that is only watched.
+    pub fn find_watched(
+        &mut self,
+        situation: Situation<'_>,
+        findings: &[Finding],
+    ) -> Vec<NewEvent> {
+        let mut events = self.compare_droplets(situation.observation, situation.spec);
+        events.extend(self.compare_findings(findings, &ProblemList::default(), situation));
+        events
+    }
+
+    /// Finds droplets that were added or removed by others.
+    fn compare_droplets(&mut self, observation: &Observation, spec: &ClusterSpec) -> Vec<NewEvent> {
+        let has_scaled = self.has_scaled(observation);
+        let has_released = self.has_released(observation);
+
+        // Clones that are still being added are reported when they are ready.
+        let ready = observation.members.iter().filter(|member| !member.is_pending());
+        let current = ready.map(|member| (member.droplet.id, member.clone())).collect();
+        let Some(previous) = &self.droplets else {
+            self.droplets = Some(current);
+            return Vec::new();
+        };
+        let added = self.only_in(&current, previous);
+        let missing = self.only_in(previous, &current);
+        self.droplets = Some(current);
+
+        // A whole removal can fit between two refreshes, so a missing clone may never have been
+        // seen draining. A scale-down or a release then explains why it is gone.
+        let is_growing = !added.is_empty() || observation.members.iter().any(Member::is_pending);
+        let has_scaled_down = has_scaled && !is_growing;
+        let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
+            let was_replaced = has_released && is_due_for_replacement(member, observation, spec);
+            let was_surplus = member.role == Role::Clone && (has_scaled_down || was_replaced);
+            member.is_draining() || was_surplus
+        });
+
+        droplet_events(&added, &removed, &lost)
+    }
+
+    /// Returns the members that `other` lacks, apart from those of our own operations.
+    fn only_in(
+        &self,
+        members: &BTreeMap<DropletId, Member>,
+        other: &BTreeMap<DropletId, Member>,
+    ) -> Vec<Member> {
+        members
+            .values()
+            .filter(|member| !other.contains_key(&member.droplet.id))
+            .filter(|member| !self.ignored.contains(&member.droplet.id))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns true if scaling has started since the last refresh without an operation.
+    fn has_scaled(&mut self, observation: &Observation) -> bool {
+        let previous = self.scaled_at;
+        let newest = observation.markers.iter().map(|marker| marker.at).max();
+        if observation.lock().is_none() {
+            self.scaled_at = newest;
+        }
+
+        let Some(newest) = newest else { return false };
+        previous.is_none_or(|previous| newest > previous)
+    }
+
+    /// Returns true if a release has run since the last refresh.
+    fn has_released(&mut self, observation: &Observation) -> bool {
+        if observation.releasing.is_some() {
+            self.ended_release = None;
+            return true;
+        }
+
+        let previous = self.ended_release;
+        self.ended_release = observation.release.as_ref().map(|release| release.number);
+        self.ended_release != previous
+    }
+
+    /// Returns the findings, but reports a failed request only once it has kept failing for
+    /// [`CALM`]. It is forgotten after the same time without a failure.
+    fn without_single_failures(&mut self, findings: &[Finding], now: Timestamp) -> Vec<Finding> {
+        let (failed, mut lasting): (Vec<_>, Vec<_>) =
+            findings.iter().cloned().partition(is_failed_request);
+
+        self.failed_requests.retain(|_, request| elapsed(request.last_at, now) < CALM);
+        for finding in failed {
+            let key = finding.key();
+            let first_at = self.failed_requests.get(&key).map_or(now, |request| request.first_at);
+            self.failed_requests.insert(key, FailedRequest { first_at, last_at: now, finding });
+        }
+
+        for request in self.failed_requests.values() {
+            if elapsed(request.first_at, request.last_at) >= CALM {
+                lasting.push(request.finding.clone());
+            }
+        }
+        lasting
+    }
+
+    /// Reports errors at once if they return after lasting ones, whose end has been reported.
+    fn find_returning_errors(&mut self, situation: Situation<'_>) -> Option<Finding> {
+        let Situation { observation, spec, policy } = situation;
+        match ErrorLevel::of(observation, &spec.timing, policy) {
+            ErrorLevel::Lasting { .. } => {
+                self.errors_lasted_at = Some(observation.at);
+                None
+            }
+            ErrorLevel::High { percent }
+                if elapsed(self.errors_lasted_at?, observation.at) < RELAPSE =>
+            {
+                Some(Finding::for_cluster(FindingKind::ServerErrors { percent, released: None }))
+            }
+            _ => None,
+        }
+    }
+
+    /// Finds new and resolved problems. The same problem on many droplets is one event.
+    fn compare_findings(
+        &mut self,
+        findings: &[Finding],
+        problems: &ProblemList,
+        situation: Situation<'_>,
+    ) -> Vec<NewEvent> {
+        let previous = mem::replace(&mut self.findings, findings.to_vec());
+        let mut events = self.find_new_problems(&previous, findings, problems);
+        events.extend(self.find_ended_problems(&previous, findings, problems, situation));
+        events
+    }
+
+    fn find_new_problems(
+        &mut self,
+        previous: &[Finding],
+        current: &[Finding],
+        problems: &ProblemList,
+    ) -> Vec<NewEvent> {
+        let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
+        let mut unreported: Vec<&Finding> =
+            current.iter().filter(|finding| !known.contains(&finding.key())).collect();
+
+        // A release that was started here is reported by its operation.
+        if self.is_release_own && current.iter().any(is_release) {
+            self.is_release_own = false;
+            unreported.retain(|finding| !is_release(finding));
+        }
+
+        let mut events = Vec::new();
+        for problem in problems.describe(unreported) {
+            if problem.is_about_errors() {
+                self.were_errors_unanswered = problems.are_errors_unanswered();
+            }
+            if problem.findings.iter().any(is_release) {
+                let event = NewEvent::from(EventKind::done_elsewhere(None, problem.what));
+                events.push(NewEvent { topic: Some(Topic::ReleaseStart), ..event });
+            } else {
+                events.push(NewEvent::of_problem(&problem));
+            }
+        }
+        events
+    }
+
+    fn find_ended_problems(
+        &mut self,
+        previous: &[Finding],
+        current: &[Finding],
+        problems: &ProblemList,
+        situation: Situation<'_>,
+    ) -> Vec<NewEvent> {
+        let Situation { observation, spec, policy } = situation;
+        let current_keys: HashSet<FindingKey> = current.iter().map(Finding::key).collect();
+
+        let mut resolved = Vec::new();
+        let mut gone = Vec::new();
+        for finding in previous {
+            if finding.level() < Level::Warning || current_keys.contains(&finding.key()) {
+                continue;
+            }
+            let is_droplet_gone =
+                finding.droplet.is_some_and(|id| observation.member(id).is_none());
+            let is_diluted = matches!(finding.kind, FindingKind::ServerErrors { .. })
+                && problems.are_errors_diluted();
+            if is_droplet_gone {
+                gone.push(finding);
+            } else if finding.has_ended(observation, spec, policy) && !is_diluted {
+                resolved.push(finding);
+            } else if !current.iter().any(|other| other.continues(finding)) {
+                // The problem is only hidden, so its end is reported later.
+                self.findings.push(finding.clone());
+            }
+        }
+
+        self.describe_ended_problems(resolved, gone)
+    }
+
+    /// Returns events for problems that were `resolved`, and for those whose droplets are `gone`.
+    fn describe_ended_problems(
+        &self,
+        resolved: Vec<&Finding>,
+        gone: Vec<&Finding>,
+    ) -> Vec<NewEvent> {
+        let mut events = Vec::new();
+        for group in group_findings(resolved) {
+            let text = group.describe_end(self.were_errors_unanswered);
+            let kind = EventKind::FindingResolved { droplet: group.only_droplet(), text };
+            events.push(NewEvent {
+                topic: group.findings().first().copied().and_then(Topic::of),
+                ..kind.into()
+            });
+        }
+        for group in group_findings(gone) {
+            events.push(NewEvent::from(EventKind::Finding {
+                level: Level::Info,
+                droplet: group.only_droplet(),
+                text: format!("{GONE}: {}", group.what()),
+            }));
+        }
+        events
+    }
+
+    /// Reports a recommendation that nothing acts on. It is not repeated if only its numbers
+    /// change.
+    fn compare_decision(
+        &mut self,
+        decision: &Arc<Decision>,
+        is_autoscaling: bool,
+    ) -> Option<EventKind> {
+        let current = Recommendation::new(decision);
+        let is_known = self.recommendation.as_ref().is_some_and(|known| known.covers(&current));
+        self.recommendation = Some(current);
+        if is_known || decision.wanted == ScalingAction::NoChange {
+            return None;
+        }
+
+        let is_carried_out = is_autoscaling && decision.action == decision.wanted;
+        let waits_for_operation =
+            decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
+        if is_carried_out || waits_for_operation {
+            return None;
+        }
+
+        Some(EventKind::Recommendation { decision: Arc::clone(decision), is_autoscaling })
+    }
+
+    /// Reports once that the local clock is wrong.
+    pub fn check_clock(&mut self, offset: Option<SignedDuration>) -> Option<EventKind> {
+        let clock = WrongClock::check(offset)?;
+        if self.is_clock_off {
+            return None;
+        }
+        self.is_clock_off = true;
+        Some(EventKind::ClockOff(clock))
+    }
+
+    /// Reports once that less than a tenth of the hour's requests is left, until a fifth is
+    /// available again.
+    pub fn check_requests(&mut self, usage: Usage) -> Option<EventKind> {
+        let was_low = self.are_requests_low;
+        self.are_requests_low =
+            usage.is_scarce() || (was_low && usage.hour_left <= usage.hour_limit / 5);
+        (self.are_requests_low && !was_low).then_some(EventKind::FewRequestsLeft(usage))
+    }
+}
+
+fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    observation.is_outdated(member, spec) || observation.renewal().is_some()
+}
+
+/// Reports droplets that were added, `removed` by another dropscale, or `lost` in any other way.
+fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<NewEvent> {
+    let mut events = Vec::new();
+    if !added.is_empty() {
+        events.push(NewEvent::from(EventKind::DropletsAdded {
+            droplets: ids(added),
+            names: names(added),
+        }));
+    }
+    if !removed.is_empty() {
+        events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)).into());
+    }
+    if !lost.is_empty() {
+        events.push(NewEvent::from(EventKind::DropletsRemoved {
+            droplets: ids(lost),
+            names: names(lost),
+        }));
+    }
+    events
+}
+
+fn ids(members: &[Member]) -> Vec<DropletId> {
+    members.iter().map(|member| member.droplet.id).collect()
+}
+
+fn names(members: &[Member]) -> String {
+    short_list(members, |member| member.droplet.name.clone())
+}
+
+fn is_failed_request(finding: &Finding) -> bool {
+    matches!(
+        finding.kind,
+        FindingKind::Problem(Problem::MetricsUnread { .. } | Problem::SnapshotsUnread { .. })
+    )
+}
+
+fn is_release(finding: &Finding) -> bool {
+    matches!(finding.kind, FindingKind::Releasing { .. })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,99 @@
+//! Reports each notice once, and the end of a diagnosed problem.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::control::worker::control_loop::event::{EventKind, NewEvent};
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::model::cluster::{DropletId, elapsed};
+use crate::model::findings::{Level, Notice, NoticeKind};
+use crate::model::policy::{Harm, LoadSource};
+
+/// A notice ends after this many steps of the metrics without it, so that a value near a limit is
+/// not reported again and again.
+const CALM_STEPS: u32 = 5;
+
+#[derive(Debug, Default)]
+pub struct ReportedNotices {
+    by_subject: BTreeMap<(NoticeKind, Option<DropletId>), Reported>,
+}
+
+#[derive(Debug)]
+struct Reported {
+    /// The highest level so far.
+    level: Level,
+    seen_at: Timestamp,
+    /// The name of its droplet, which may have left the cluster when the notice ends.
+    name: Option<String>,
+}
+
+impl ReportedNotices {
+    pub fn compare(&mut self, evaluation: &Evaluation) -> Vec<NewEvent> {
+        let now = evaluation.observation.at;
+        let mut events = Vec::new();
+        // Findings are reported for each droplet, and an overdue scale-up only matters while it lasts.
+        let is_reported = |it: &&Notice| {
+            it.findings.is_empty() && !it.is_cause() && it.kind != NoticeKind::Overdue
+        };
+        let mut notices: Vec<Notice> =
+            evaluation.problems.iter().filter(is_reported).cloned().collect();
+        if let Some(cause) = evaluation.cause()
+            && cause.kind.is_worth_an_event()
+        {
+            // The log leaves notes out, but it has to say why requests fail.
+            let is_serious = evaluation.assessment.harm.is_none_or(Harm::is_severe);
+            let level = if is_serious { Level::Warning } else { Level::Info };
+            notices.push(Notice { level, ..Notice::of_cause(cause) });
+        }
+        for notice in notices {
+            // An unknown cause is not reported, because it only lasts until the real one is clear.
+            if notice.kind == NoticeKind::Diagnosis(LoadSource::Unknown) {
+                continue;
+            }
+            let subject = (notice.kind, notice.droplet);
+            let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
+            if level_before.is_none_or(|level| level < notice.level) {
+                events.push(NewEvent::of_problem(&notice));
+            }
+            let level = level_before.unwrap_or(notice.level).max(notice.level);
+            let droplet = notice.droplet.and_then(|id| evaluation.observation.droplet(id));
+            let name = droplet.map(|droplet| droplet.name.clone());
+            self.by_subject.insert(subject, Reported { level, seen_at: now, name });
+        }
+
+        events.extend(self.find_ended(evaluation).into_iter().map(NewEvent::from));
+        events
+    }
+
+    fn find_ended(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {
+        let Evaluation { observation, policy, diagnosis, .. } = evaluation;
+        let mut events = Vec::new();
+        self.by_subject.retain(|&(kind, droplet), reported| {
+            if elapsed(reported.seen_at, observation.at) < policy.metrics_step * CALM_STEPS {
+                return true;
+            }
+            let NoticeKind::Diagnosis(cause) = kind else { return false };
+            // A notice does not end while metrics are missing, or while its harm continues.
+            if !diagnosis.is_measured() || (cause == LoadSource::Shared && diagnosis.has_harm()) {
+                return true;
+            }
+
+            let is_deleted = droplet.is_some_and(|id| observation.member(id).is_none());
+            if reported.level >= Level::Warning && !is_deleted {
+                let text = describe_end(cause, reported.name.as_deref());
+                events.push(EventKind::FindingResolved { droplet, text });
+            }
+            false
+        });
+        events
+    }
+}
+
+fn describe_end(cause: LoadSource, droplet: Option<&str>) -> String {
+    match (cause, droplet) {
+        (LoadSource::OneDroplet, Some(name)) => format!("{name} no longer stands out"),
+        (LoadSource::UnevenWork, _) => "the droplets share the work again".to_owned(),
+        _ => "autoscaling follows the load again".to_owned(),
+    }
+}

@@ -1,0 +1,46 @@
+//! Tracks the new clones that this task's operations have handed over. Their scale-up only counts
+//! as a success or a failure once their outcome is known.
+
+use super::ClusterTask;
+use crate::control::scaling::{Kind, OperationKind, OperationState, Outcome};
+use crate::model::cluster::{Arrival, DropletId, Observation};
+
+pub struct PendingAddition {
+    clones: Vec<DropletId>,
+    /// Whether these clones decide if a scale-up counts as a success.
+    decides_result: bool,
+}
+
+impl ClusterTask<'_> {
+    /// Remembers the clones of an operation that has ended. Returns true if its result is still open.
+    pub(super) fn await_arrivals(&mut self, operation: &OperationState) -> bool {
+        let clones = operation.on_their_way();
+        if clones.is_empty() {
+            return false;
+        }
+        let decides_result = operation.kind.id() == Kind::Up
+            && operation.outcome.as_ref().is_some_and(Outcome::is_done);
+        self.inbox.pending_additions.push(PendingAddition { clones, decides_result });
+        decides_result
+    }
+
+    pub(super) fn pending_clones(&self) -> Vec<DropletId> {
+        self.inbox.pending_additions.iter().flat_map(|addition| addition.clones.clone()).collect()
+    }
+
+    pub(super) fn count_arrivals(&mut self, observation: &Observation) {
+        if self.is_observation_outdated() {
+            return;
+        }
+        for addition in std::mem::take(&mut self.inbox.pending_additions) {
+            let arrivals: Vec<Arrival> =
+                addition.clones.iter().map(|id| observation.arrival(*id)).collect();
+            if arrivals.contains(&Arrival::Pending) {
+                self.inbox.pending_additions.push(addition);
+            } else if addition.decides_result {
+                let counter = (OperationKind::UP.key, !arrivals.contains(&Arrival::Failed));
+                *self.state.operation_counts.entry(counter).or_default() += 1;
+            }
+        }
+    }
+}

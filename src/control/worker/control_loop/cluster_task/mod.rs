@@ -1,0 +1,607 @@
+//! The task of one cluster: refreshes it, runs one operation at a time, and publishes changes.
+//! Requests to the cloud run as separate jobs, so that commands are handled immediately.
+
+mod arrivals;
+mod fast_path;
+mod operations;
+mod put_back;
+mod queue;
+mod replacement;
+mod schedule;
+mod snapshot;
+mod waiting;
+
+use std::mem;
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrivals::PendingAddition;
+use fast_path::FastPath;
+use futures::future::OptionFuture;
+use operations::{OperationControls, mark_crashed};
+use queue::{Lane, Queue};
+use replacement::RunningReplacement;
+use tokio::sync::mpsc;
+use tokio::task::{JoinError, JoinHandle, JoinSet};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::changes::{Changes, find_ends};
+use super::command::Command;
+use super::detail_schedule::DetailSchedule;
+use super::event::EventKind;
+use super::outage::Outage;
+use super::start::{ClusterSetup, Shared};
+use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
+use super::{detail, event};
+use crate::control::scaling::{
+    OperationEnd, OperationState, Reporter, UrgentChange, WaitingResize,
+};
+use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::control::worker::controller::presence::{Autoscaling, announce};
+use crate::control::worker::controller::runner::{Cancellation, OperationRunner};
+use crate::io::cloud::CloudError;
+use crate::io::live::LoadWatch;
+use crate::model::cluster::{
+    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, Urgency,
+};
+use crate::model::findings::Level;
+use crate::model::policy::{Assessment, Policy, ScalingMode};
+
+/// What survives a crash of the task: pending commands, the view state that they set, and the
+/// configured policy.
+pub(super) struct Inbox {
+    commands: mpsc::UnboundedReceiver<Command>,
+    /// The configured policy. The published one only has the limits that apply now.
+    pub policy: Arc<Policy>,
+    /// Whether this cluster is the one on the screen.
+    is_focused: bool,
+    /// The droplet whose details are shown.
+    inspected: Option<DropletId>,
+    queue: Queue,
+    /// The queue's resize, where the running operation can take it.
+    resize: WaitingResize,
+    /// The tag that tells other machines of a waiting change, and its urgency. Dropping this deletes it.
+    waiting_tag: Option<(DropGuard, Urgency)>,
+    head_start_until: Option<Instant>,
+    pending_additions: Vec<PendingAddition>,
+    replacement: Option<RunningReplacement>,
+    /// Whether a person has started or rolled back a release in this process. Such a release
+    /// continues even if autoscaling is off.
+    has_requested_release: bool,
+}
+
+impl Inbox {
+    pub fn new(
+        commands: mpsc::UnboundedReceiver<Command>,
+        policy: Arc<Policy>,
+        is_focused: bool,
+    ) -> Self {
+        Self {
+            commands,
+            policy,
+            is_focused,
+            inspected: None,
+            queue: Queue::default(),
+            resize: WaitingResize::default(),
+            waiting_tag: None,
+            head_start_until: None,
+            pending_additions: Vec::new(),
+            replacement: None,
+            has_requested_release: false,
+        }
+    }
+}
+
+enum ClusterJob {
+    Refreshed(Box<ClusterController>, Result<Evaluation, CloudError>),
+    CleanedUp(Box<ClusterController>),
+    FetchedDetail(DropletDetail),
+    ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
+    TookSnapshot(String, Result<Image, String>),
+}
+
+pub(super) struct ClusterTask<'a> {
+    shared: Arc<Shared>,
+    index: usize,
+    inbox: &'a mut Inbox,
+    state: ClusterState,
+    /// Whether `state` has changed since it was last published.
+    needs_publish: bool,
+    changes: Changes,
+    /// The controller, or `None` while a job is using it.
+    controller: Option<Box<ClusterController>>,
+    runner: OperationRunner,
+    jobs: JoinSet<ClusterJob>,
+    refresh_started: Instant,
+    last_refresh: Instant,
+    next_refresh: Instant,
+    /// The time of the next attempt during an outage.
+    retry_at: Option<Instant>,
+    must_refresh: bool,
+    must_clear_name_cache: bool,
+    outage: Outage,
+    /// The invoice, if the token may read it.
+    invoice: Option<Vec<InvoiceItem>>,
+    next_invoice_read: Option<Instant>,
+    history_range: Duration,
+    samples_revision: Option<u64>,
+    operation: Option<JoinHandle<OperationEnd>>,
+    controls: OperationControls,
+    /// Asks the running operation to step aside.
+    urgent: UrgentChange,
+    /// Lets a stop interrupt the running operation, once this task has handled its last command or is gone.
+    may_interrupt: DropGuard,
+    operation_ended_at: Instant,
+    /// The start of the last refresh that has succeeded.
+    observed_at: Instant,
+    /// What runs beside `operation`, because it needs no lock: pauses, changes of the limits, and the
+    /// wait for a droplet's health check.
+    beside: JoinSet<Result<OperationState, JoinError>>,
+    /// A changed configuration, which waits for the end of all operations.
+    new_setup: Option<ClusterSetup>,
+    reporter: Reporter,
+    progress: mpsc::UnboundedReceiver<OperationState>,
+    details: DetailSchedule,
+    fast_path: Option<FastPath>,
+}
+
+impl<'a> ClusterTask<'a> {
+    /// Starts from the last published state. The first refresh starts after `delay`.
+    pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
+        let mut state = shared.state.borrow().clusters[index].clone();
+        mark_crashed(&mut state, shared.cloud.clock().now());
+
+        let range = state.history.range;
+        let may_upgrade = shared.refusal.is_none();
+        let mut controller = ClusterController::new(
+            Arc::clone(&shared.cloud),
+            Arc::clone(&shared.hooks),
+            shared.settings.clone(),
+            Arc::clone(&state.spec),
+            Arc::clone(&inbox.policy),
+            range,
+            Arc::clone(&shared.nonces),
+        )
+        .with_journal(shared.journal_writer.clone())
+        .with_upgrade(may_upgrade)
+        .with_checks_beside_refresh();
+        if let Some(cache) = &shared.cache {
+            controller = controller.with_shared_cache(Arc::clone(cache));
+        }
+
+        let (progress_sender, progress) = mpsc::unbounded_channel();
+        let reporter = Arc::new(move |operation: &OperationState| {
+            // Sending fails if this task has crashed.
+            let _ = progress_sender.send(operation.clone());
+        });
+
+        let start = Instant::now() + delay;
+        Self {
+            index,
+            needs_publish: true,
+            changes: Changes::default(),
+            runner: controller.runner(),
+            controller: Some(Box::new(controller)),
+            jobs: JoinSet::new(),
+            refresh_started: start,
+            last_refresh: start,
+            next_refresh: start,
+            retry_at: None,
+            must_refresh: false,
+            must_clear_name_cache: false,
+            outage: Outage::default(),
+            invoice: None,
+            next_invoice_read: None,
+            history_range: range,
+            samples_revision: None,
+            operation: None,
+            controls: OperationControls::new(None),
+            urgent: UrgentChange::default(),
+            may_interrupt: CancellationToken::new().drop_guard(),
+            operation_ended_at: start,
+            observed_at: start,
+            beside: JoinSet::new(),
+            new_setup: None,
+            reporter,
+            progress,
+            details: DetailSchedule::new(inbox.inspected, range, start),
+            fast_path: None,
+            inbox,
+            state,
+            shared,
+        }
+    }
+
+    /// Runs until all command senders are dropped, or until it can be restarted with the
+    /// configuration that it returns. `restart` says why the previous task has ended.
+    pub async fn run(mut self, restart: Option<Cancellation>) -> Option<ClusterSetup> {
+        if let Some(why) = restart {
+            self.give_up_queue(why);
+        }
+        loop {
+            if mem::take(&mut self.needs_publish) {
+                self.announce_waiting();
+                self.shared.update(self.index, |published| published.clone_from(&self.state));
+            }
+            let is_idle = self.operation.is_none()
+                && self.beside.is_empty()
+                && self.inbox.replacement.is_none();
+            if is_idle && self.new_setup.is_some() {
+                return self.new_setup;
+            }
+
+            let is_operating = self.operation.is_some();
+            let operation_end = OptionFuture::from(self.operation.as_mut());
+            let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
+            let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
+            let detail_due = self.details.due();
+            tokio::select! {
+                // The progress of an operation must come before its end.
+                biased;
+                command = self.inbox.commands.recv() => {
+                    let Some(command) = command else {
+                        self.give_up_queue(Cancellation::Exit);
+                        let announcement = self.announce(Autoscaling::Off);
+                        tokio::join!(announcement, self.finish_brief_work());
+                        return None;
+                    };
+                    self.handle_command(command);
+                }
+                Some(progress) = self.progress.recv() => self.handle_progress(progress),
+                Some(result) = operation_end => self.handle_operation_end(result),
+                () = self.controls.unlocked.cancelled(), if is_operating => self.continue_beside(),
+                Some(news) = OptionFuture::from(replacement_news) => {
+                    self.handle_replacement_news(news);
+                }
+                Some(result) = self.beside.join_next() => self.handle_end_beside(result),
+                Some(job) = self.jobs.join_next() => match job {
+                    Ok(job) => self.handle_job(job),
+                    Err(error) => resume_crash(error),
+                },
+                () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
+                Some(load) = OptionFuture::from(load_watch.map(LoadWatch::next)) => {
+                    self.handle_live_load(load);
+                }
+                Some(()) = OptionFuture::from(detail_due.map(sleep_until)) => self.fetch_detail(),
+            }
+        }
+    }
+
+    fn handle_command(&mut self, command: Command) {
+        match command {
+            Command::Refresh { .. } => {
+                self.must_clear_name_cache = true;
+                self.refresh_soon();
+            }
+            Command::Auto { on, .. } => self.set_autoscaling(on),
+            Command::Run { operation, .. } => self.run_requested(operation),
+            Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
+            Command::Resize { resize: None, .. } => self.withdraw(Lane::Resize),
+            Command::Withdraw { .. } => self.withdraw(Lane::Change),
+            Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
+            Command::PutBack { droplets, .. } => self.put_back(&droplets),
+            Command::Focus { cluster } => {
+                self.inbox.is_focused = cluster == self.index;
+                self.schedule();
+            }
+            Command::Range { range, .. } => {
+                if range != self.history_range {
+                    self.history_range = range;
+                    self.details.set_range(range);
+                    self.refresh_soon();
+                }
+            }
+            Command::Inspect { droplet, .. } => {
+                self.inbox.inspected = droplet;
+                let detail = self.details.inspect(droplet);
+                self.show_detail(detail);
+            }
+            Command::Configure { setup, .. } => {
+                self.new_setup = Some(setup);
+                self.log(EventKind::Configured);
+            }
+            Command::ReportConfiguration { problem, .. } => {
+                self.log(EventKind::ConfigurationProblem(problem));
+            }
+            Command::Show { .. }
+            | Command::Demo(_)
+            | Command::StallDatabase(_)
+            | Command::FailRequests(..)
+            | Command::Crawl(_) => {}
+        }
+    }
+
+    fn set_autoscaling(&mut self, on: bool) {
+        if on && let Some(refusal) = self.shared.refusal.clone() {
+            self.log(EventKind::AutoscalingRefused(refusal));
+            return;
+        }
+        if on == self.state.auto {
+            return;
+        }
+
+        // Announce this first, because `announce` does nothing once autoscaling is off.
+        if !on {
+            tokio::spawn(self.announce(Autoscaling::Off));
+        }
+        self.state.auto = on;
+        self.log(EventKind::Autoscaling { on });
+        self.refresh_soon();
+    }
+
+    fn is_autoscaling(&self) -> bool {
+        self.state.auto && self.shared.refusal.is_none()
+    }
+
+    /// Returns true if autoscaling is on here, and does more than give advice.
+    fn may_scale(&self) -> bool {
+        self.is_autoscaling() && self.state.policy.mode != ScalingMode::Advise
+    }
+
+    /// Tells other machines whether this one scales the cluster, if autoscaling is on here.
+    fn announce(&self, autoscaling: Autoscaling) -> impl Future<Output = ()> + Send + use<> {
+        let may_scale = self.may_scale();
+        let observation = self.state.observation.clone();
+        let cloud = Arc::clone(&self.shared.cloud);
+        let spec = Arc::clone(&self.state.spec);
+        let policy = Arc::clone(&self.inbox.policy);
+        let unwritten = self.runner.observer.unwritten.clone();
+
+        async move {
+            if may_scale && let Some(observation) = observation {
+                announce(&*cloud, &unwritten, &spec, &policy, &observation, autoscaling).await;
+            }
+        }
+    }
+
+    fn wanted_metrics(&self) -> Vec<Metric> {
+        if self.inbox.is_focused {
+            return Metric::ALL.to_vec();
+        }
+
+        let mut metrics = Metric::WATCHED.to_vec();
+        if self.state.spec.has_load_balancer() {
+            metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
+        }
+        if self.state.evaluation.as_ref().is_some_and(Evaluation::needs_suspects) {
+            metrics.extend(Assessment::METRICS_OF_SUSPECTS);
+        }
+        metrics
+    }
+
+    fn refresh(&mut self) {
+        let Some(mut controller) = self.controller.take() else { return };
+        self.must_refresh = false;
+        self.refresh_started = Instant::now();
+
+        controller.live = self.fast_path.as_ref().and_then(|fast_path| fast_path.latest.clone());
+        controller.show(&self.wanted_metrics(), self.history_range);
+        if mem::take(&mut self.must_clear_name_cache) {
+            controller.clear_name_cache();
+        }
+
+        self.jobs.spawn(async move {
+            let result = controller.evaluate().await;
+            ClusterJob::Refreshed(controller, result)
+        });
+    }
+
+    fn handle_job(&mut self, job: ClusterJob) {
+        match job {
+            ClusterJob::Refreshed(controller, result) => self.handle_refresh(controller, result),
+            ClusterJob::CleanedUp(controller) => self.controller = Some(controller),
+            ClusterJob::FetchedDetail(detail) => {
+                let usage = self.shared.cloud.usage();
+                let detail = self.details.finish(detail, &self.state.spec.timing, usage);
+                self.show_detail(detail);
+            }
+            ClusterJob::ReadInvoice(invoice) => {
+                self.invoice = invoice.ok();
+                self.update_bill();
+            }
+            ClusterJob::TookSnapshot(name, result) => self.handle_snapshot(&name, result),
+        }
+    }
+
+    fn handle_refresh(
+        &mut self,
+        controller: Box<ClusterController>,
+        result: Result<Evaluation, CloudError>,
+    ) {
+        self.last_refresh = Instant::now();
+        self.runner = controller.runner();
+
+        match result {
+            Ok(evaluation) => self.handle_evaluation(controller, &evaluation),
+            Err(error) => {
+                self.controller = Some(controller);
+                self.handle_refresh_error(&error);
+            }
+        }
+
+        self.needs_publish = true;
+        self.schedule();
+    }
+
+    fn handle_evaluation(&mut self, controller: Box<ClusterController>, evaluation: &Evaluation) {
+        let observation = &evaluation.observation;
+        self.retry_at = None;
+        self.observed_at = self.refresh_started;
+        self.state.connection = ConnectionState::Live;
+        if let Some(after) = self.outage.end(observation.at) {
+            self.log(EventKind::Reconnected { after });
+        }
+        self.log_changes(evaluation);
+        self.count_arrivals(observation);
+
+        self.state.set_evaluation(evaluation.clone());
+        // The interface also needs the limits that come next.
+        Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
+        if self.state.log != *controller.observer.records() {
+            self.state.log = Arc::clone(controller.observer.records());
+        }
+
+        self.state.metrics_outage = controller.observer.metrics_outage(observation);
+
+        self.update_history(&controller);
+        self.update_fast_path();
+        self.read_invoice();
+        tokio::spawn(self.announce(Autoscaling::On));
+
+        self.start_due_work(controller, evaluation);
+    }
+
+    fn log_changes(&mut self, evaluation: &Evaluation) {
+        let decision = &evaluation.decision;
+        tracing::debug!(
+            cluster = self.state.spec.name,
+            "{} of {} serving. {}",
+            decision.serving,
+            decision.count,
+            decision.sentence(&evaluation.explanation())
+        );
+
+        let is_autoscaling = self.is_autoscaling();
+        for event in self.changes.find(evaluation, &self.state.spec, is_autoscaling) {
+            self.log(event);
+        }
+
+        let mut events = find_ends(&self.state, evaluation);
+        events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
+        events.extend(self.changes.check_requests(self.shared.cloud.usage()));
+        if let Some(writer) = &self.shared.journal_writer
+            && let Some(text) = writer.take_error()
+        {
+            events.push(EventKind::Finding { level: Level::Warning, droplet: None, text });
+        }
+
+        for event in events {
+            self.log(event);
+        }
+    }
+
+    /// Starts the drain commands and the next operation. If autoscaling has nothing to do, it
+    /// cleans up instead.
+    fn start_due_work(&mut self, mut controller: Box<ClusterController>, evaluation: &Evaluation) {
+        let observation = &evaluation.observation;
+        let may_scale = self.may_scale();
+        if may_scale && let Some(demand) = controller.demand_preparation(observation) {
+            tokio::spawn(demand);
+        }
+        // Without autoscaling, what a person has started here continues.
+        if may_scale || self.state.operation.is_some() {
+            controller.start_drains(observation);
+        }
+
+        self.start_due(Lane::Change);
+        self.start_due(Lane::Resize);
+        let is_waiting = self.inbox.queue.delays_autoscaling();
+        let is_person_next =
+            (is_waiting && self.is_observation_outdated()) || self.has_head_start();
+        if self.operation.is_some() || is_person_next {
+            self.controller = Some(controller);
+            return;
+        }
+        if !may_scale {
+            self.continue_requested(evaluation);
+            self.controller = Some(controller);
+            return;
+        }
+
+        let was_operation_due = self.run_due(evaluation);
+        if was_operation_due {
+            self.controller = Some(controller);
+        } else {
+            self.start_clean_up(controller, Arc::clone(observation));
+        }
+    }
+
+    /// Cleans up in a separate job, so that the refresh is published first.
+    fn start_clean_up(
+        &mut self,
+        mut controller: Box<ClusterController>,
+        observation: Arc<Observation>,
+    ) {
+        self.jobs.spawn(async move {
+            controller.store_limit().await;
+            controller.clean_up(&observation).await;
+            ClusterJob::CleanedUp(controller)
+        });
+    }
+
+    /// Calculates the bill, and reads the invoice again once per `INVOICE_INTERVAL`.
+    fn read_invoice(&mut self) {
+        if !self.inbox.is_focused {
+            return;
+        }
+        self.update_bill();
+        if self.next_invoice_read.is_none_or(|next| Instant::now() >= next) {
+            self.next_invoice_read = Some(Instant::now() + INVOICE_INTERVAL);
+            let cloud = Arc::clone(&self.shared.cloud);
+            self.jobs.spawn(async move { ClusterJob::ReadInvoice(cloud.invoice().await) });
+        }
+    }
+
+    fn update_bill(&mut self) {
+        let billing = |id: &_| self.shared.cloud.load_balancer_billing(id);
+        self.state.bill = self.state.observation.as_ref().map(|observation| {
+            Bill::calculate(observation, &self.state.spec, self.invoice.as_deref(), billing)
+        });
+        self.needs_publish = true;
+    }
+
+    fn update_history(&mut self, controller: &ClusterController) {
+        let (samples, range) = controller.history();
+        if self.samples_revision == Some(samples.revision()) && self.state.history.range == range {
+            return;
+        }
+        self.samples_revision = Some(samples.revision());
+        self.state.history = Arc::new(PastMetrics::new(samples, range));
+    }
+
+    fn handle_refresh_error(&mut self, error: &CloudError) {
+        let cloud = &self.shared.cloud;
+        let now = cloud.clock().now();
+        let retry = self.outage.fail(error, now, cloud.usage(), self.state.spec.timing.poll);
+        self.retry_at = Some(Instant::now() + retry.delay);
+        self.state.connection = ConnectionState::failing(error, &retry, now);
+        if retry.is_new {
+            self.log(EventKind::Disconnected(error.clone()));
+        }
+    }
+
+    fn fetch_detail(&mut self) {
+        let cloud = Arc::clone(&self.shared.cloud);
+        let notice = self.details.start(cloud.usage(), |droplet, range, before| {
+            self.jobs.spawn(async move {
+                ClusterJob::FetchedDetail(
+                    detail::fetch(&*cloud, droplet, range, before.as_deref()).await,
+                )
+            })
+        });
+        self.show_detail(notice);
+    }
+
+    /// Publishes details of a droplet, if there are new ones.
+    fn show_detail(&mut self, detail: Option<Arc<DropletDetail>>) {
+        if detail.is_some() && detail != self.state.detail {
+            self.state.detail = detail;
+            self.needs_publish = true;
+        }
+    }
+
+    fn log(&mut self, event: impl Into<event::NewEvent>) {
+        event::record(&mut self.state, self.shared.cloud.clock().now(), event);
+        self.needs_publish = true;
+    }
+}
+
+/// Passes the panic of a job on to the task that started it. A cancelled job is ignored.
+pub(super) fn resume_crash(error: JoinError) {
+    if let Ok(panic) = error.try_into_panic() {
+        resume_unwind(panic);
+    }
+}

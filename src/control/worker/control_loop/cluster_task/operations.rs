@@ -1,0 +1,409 @@
+//! Runs the operations of a cluster, one at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::task::JoinError;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::queue::Lane;
+use super::{ClusterTask, resume_crash};
+use crate::control::next::{BlockReason, Goal, Next};
+use crate::control::scaling::{
+    Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
+    Reporter, ReversibleRemovals, Steering,
+};
+use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::control_loop::state::ClusterState;
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::control::worker::controller::runner::Cancellation;
+use crate::control::worker::driver::cancelled_by;
+use crate::model::cluster::{Observation, Work};
+use crate::model::policy::Refusal;
+use crate::model::release::Deployment;
+
+/// How long a pause, limits or the return of a clone may continue after a stop, since no other
+/// machine would finish them. The terminal interface waits only a little longer for the result.
+const STOP_GRACE: Duration = Duration::from_millis(1200);
+
+/// What the control loop shares with the running operation, or with the last one.
+pub(super) struct OperationControls {
+    pub reversible: ReversibleRemovals,
+    /// Cancelled if the operation releases the lock before its end.
+    pub unlocked: CancellationToken,
+    /// Ends the operation's reports when the next one starts, which may be before its end.
+    progress_guard: DropGuard,
+    is_setting_limits: bool,
+    /// The release that the operation starts, if a snapshot was taken for it.
+    pub unreleased: Option<Deployment>,
+}
+
+impl OperationControls {
+    pub fn new(change: Option<&Change>) -> Self {
+        let unreleased = match change {
+            Some(Change::Deploy(deployment)) if deployment.is_fresh => Some(deployment.clone()),
+            _ => None,
+        };
+        Self {
+            reversible: ReversibleRemovals::default(),
+            unlocked: CancellationToken::new(),
+            progress_guard: CancellationToken::new().drop_guard(),
+            is_setting_limits: change.is_some_and(|it| it.kind().id() == Kind::Limit),
+            unreleased,
+        }
+    }
+}
+
+impl ClusterTask<'_> {
+    /// Runs an operation that the user has confirmed, as soon as its turn has come.
+    pub(super) fn run_requested(&mut self, operation: Operation) {
+        if let Some(refusal) = self.shared.refusal.clone() {
+            self.log_refusal(&operation, refusal);
+            return;
+        }
+        let kind = operation.kind().id();
+        if kind.is_of_pause() || (kind == Kind::Limit && self.operation.is_some()) {
+            self.run_beside(operation);
+            return;
+        }
+
+        let change = WaitingChange::from(operation.clone());
+        if change.awaited_snapshot().is_some() {
+            self.request_snapshot(change);
+        } else if !change.may_wait() && self.operation.is_some() {
+            self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
+        } else {
+            self.inbox.has_requested_release |= kind == Kind::Deploy;
+            self.request_change(change);
+        }
+    }
+
+    /// Runs an operation that needs no lock. It is not stored as the last operation, because that
+    /// one decides what is continued while autoscaling is off.
+    pub(super) fn run_beside(&mut self, operation: Operation) {
+        let runner = self.runner.fork();
+        let stopped = self.shared.stopped.clone();
+        let overdue = async move {
+            stopped.cancelled().await;
+            sleep(STOP_GRACE).await;
+        };
+
+        self.beside.spawn(async move {
+            let run = |stop| runner.run(operation, Steering::default(), Arc::new(|_| {}), stop);
+            Ok(cancelled_by(overdue, run).await.state)
+        });
+    }
+
+    /// Lets the running operation wait beside the next ones, once it has released the lock.
+    pub(super) fn continue_beside(&mut self) {
+        let Some(running) = self.operation.take() else { return };
+        self.beside.spawn(async move { Ok(running.await?.state) });
+        self.inbox.queue.take(Lane::Started);
+        self.operation_ended_at = Instant::now();
+        self.refresh_soon();
+    }
+
+    pub(super) fn handle_end_beside(
+        &mut self,
+        result: Result<Result<OperationState, JoinError>, JoinError>,
+    ) {
+        match result {
+            Ok(Ok(operation)) => {
+                self.record_end(&operation, false);
+                if self.state.running().is_some_and(|shown| shown.nonce == operation.nonce) {
+                    self.handle_progress(operation);
+                }
+            }
+            Ok(Err(error)) | Err(error) => resume_crash(error),
+        }
+        self.refresh_soon();
+    }
+
+    /// Waits for the short operations that outlast a stop, and publishes their results.
+    pub(super) async fn finish_brief_work(&mut self) {
+        let is_brief = self.controls.is_setting_limits || self.controls.reversible.has_request();
+        if is_brief && let Some(mut operation) = self.operation.take() {
+            let in_time = timeout(STOP_GRACE, &mut operation).await;
+            self.may_interrupt.token().cancel();
+            let result = if let Ok(result) = in_time {
+                result
+            } else {
+                self.publish_progress();
+                operation.await
+            };
+            self.handle_operation_end(result);
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
+        self.may_interrupt.token().cancel();
+
+        while let Some(result) = self.beside.join_next().await {
+            self.handle_end_beside(result);
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
+    }
+
+    /// Publishes the progress so far, in case the program exits before the operation has ended.
+    fn publish_progress(&mut self) {
+        while let Ok(progress) = self.progress.try_recv() {
+            self.handle_progress(progress);
+        }
+        self.shared.update(self.index, |published| published.clone_from(&self.state));
+    }
+
+    /// Returns a future that runs an operation. The future keeps the state's publisher alive, so
+    /// that stopping the control loop waits for the operation.
+    fn run_operation(
+        &self,
+        operation: Operation,
+        report: Reporter,
+    ) -> impl Future<Output = OperationEnd> + use<> {
+        let runner = self.runner.fork();
+        let steering = Steering {
+            resize: self.inbox.resize.clone(),
+            reversible: self.controls.reversible.clone(),
+            urgent: self.urgent.clone(),
+            unlocked: self.controls.unlocked.clone(),
+        };
+        let shared = Arc::clone(&self.shared);
+        let may_interrupt = self.may_interrupt.token().clone();
+        async move {
+            let interrupted = async {
+                shared.stopped.cancelled().await;
+                may_interrupt.cancelled().await;
+            };
+            let run = |stop| runner.run(operation, steering, report, stop);
+            let end = cancelled_by(interrupted, run).await;
+            drop(shared);
+            end
+        }
+    }
+
+    pub(super) fn recovery_before(&self, change: &WaitingChange) -> Option<Operation> {
+        let operation = change.operation()?;
+        match self.state.next(&Goal::Request(operation.clone()))? {
+            Next::Do(first) if first.operation != *operation => Some(first.operation),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_locked_by_others(&self) -> bool {
+        let Some(observation) = &self.state.observation else { return false };
+        let Some(lock) = observation.lock() else { return false };
+        // The steps of a replacement are shown like our operations, but run beside this task.
+        self.inbox.replacement.is_some()
+            || self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
+    }
+
+    /// Runs the operation that is due, or reports why it is refused. Returns false if none is due.
+    pub(super) fn run_due(&mut self, evaluation: &Evaluation) -> bool {
+        match self.state.next(&evaluation.goal()) {
+            Some(Next::Do(due)) => self.start(due.operation),
+            Some(Next::Blocked(BlockReason::Refused(Some(operation), refusal))) => {
+                self.log_refusal(&operation, refusal);
+            }
+            Some(Next::Wait(_) | Next::Blocked(_) | Next::Done) | None => return false,
+        }
+        true
+    }
+
+    /// Without autoscaling, only what a person has requested here is continued: a clone that is
+    /// on its way, a queue worker that had to finish its jobs, and a release. After a person
+    /// has scaled, so are the droplets that are set aside.
+    pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
+        for goal in self.requested_goals(&evaluation.observation) {
+            if let Some(Next::Do(due)) = self.state.next(&goal)
+                && evaluation.situation(&self.state.spec).plan(&due.operation).is_ok()
+            {
+                self.start(due.operation);
+                return;
+            }
+        }
+    }
+
+    fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
+        let mut goals = vec![Goal::Arrival([self.pending_clones(), self.needed_clones()].concat())];
+
+        if let Some(last_operation) = &self.state.operation {
+            let mut unfinished = Vec::new();
+            if observation.delay(Work::Recovery, &self.state.spec.timing).is_none() {
+                let queue_workers = observation
+                    .members
+                    .iter()
+                    .filter(|member| member.droplet.finishing().is_some());
+                unfinished.extend(queue_workers.map(|member| member.droplet.id));
+            }
+            goals.push(Goal::Finish(unfinished));
+
+            if has_scaled(last_operation) && observation.is_only_stuck() {
+                goals.push(Goal::Request(Operation::retry(None)));
+            }
+        }
+
+        if self.inbox.has_requested_release {
+            goals.push(Goal::Release(None));
+        }
+        goals
+    }
+
+    pub(super) fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
+        let kind = operation.kind();
+        let droplet = operation.change.droplet();
+        self.log(EventKind::OperationRefused { kind, droplet, refusal });
+    }
+
+    pub(super) fn start(&mut self, operation: Operation) {
+        let kind = operation.kind();
+        if kind.id() == Kind::Deploy {
+            self.changes.is_release_own = true;
+        }
+        // A release only logs the results of its steps.
+        if !kind.id().is_of_release() {
+            self.log(EventKind::OperationStarted {
+                kind,
+                droplet: operation.change.droplet(),
+                reason: operation.reason(),
+            });
+        }
+
+        self.controls = OperationControls::new(Some(&operation.change));
+        let reporter = self.reporter_with_cause(operation.cause());
+        let running = self.run_operation(operation, reporter);
+        // The operation is not one of `jobs`, so that it continues if this task crashes.
+        self.operation = Some(tokio::spawn(running));
+        self.schedule();
+    }
+
+    /// Returns a reporter that publishes only the cause of a running operation. The screen counts
+    /// the droplets itself, because those of the decision get outdated.
+    fn reporter_with_cause(&self, cause: String) -> Reporter {
+        let report = Arc::clone(&self.reporter);
+        let superseded = self.controls.progress_guard.token().clone();
+        Arc::new(move |state: &OperationState| {
+            // The screen may be showing the next operation by now.
+            if superseded.is_cancelled() {
+                return;
+            }
+            if state.outcome.is_some() {
+                report(state);
+            } else {
+                report(&OperationState { reason: cause.clone(), ..state.clone() });
+            }
+        })
+    }
+
+    pub(super) fn handle_progress(&mut self, operation: OperationState) {
+        for droplet in operation.droplets() {
+            self.changes.ignore(droplet);
+        }
+        self.state.operation = Some(Arc::new(operation));
+
+        // The operation may just have taken the waiting resize.
+        self.publish_queue();
+    }
+
+    /// Counts and logs an operation that has ended. A queue worker's two-part removal counts once.
+    pub(super) fn record_end(&mut self, operation: &OperationState, has_stepped_aside: bool) {
+        let Some(outcome) = operation.outcome.clone() else { return };
+        let is_counted = match outcome {
+            Outcome::Done(_) => operation.kind.id() != Kind::RemoveIdle,
+            Outcome::Refused(_) => false,
+            Outcome::Failed(_) => true,
+        };
+        let is_open = self.await_arrivals(operation);
+        if is_counted && !is_open {
+            let counter = (operation.kind.key, outcome.is_done());
+            *self.state.operation_counts.entry(counter).or_default() += 1;
+        }
+
+        let mut kind = self.logged_kind(operation, &outcome);
+        if kind.id() == Kind::Up && has_stepped_aside && !operation.on_their_way().is_empty() {
+            kind = OperationKind::STEP_ASIDE;
+        }
+        if kind.id() == Kind::Deploy && !outcome.is_done() {
+            self.changes.is_release_own = false;
+        }
+        self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
+    }
+
+    /// Returns the kind that describes what an operation has actually done.
+    fn logged_kind(&self, operation: &OperationState, outcome: &Outcome) -> &'static OperationKind {
+        let waits_for_jobs = outcome.is_done() && operation.left_finishing().next().is_some();
+        if waits_for_jobs {
+            return OperationKind::START_DRAINING;
+        }
+
+        if operation.kind.id().is_release_step()
+            && let Some(observation) = &self.state.observation
+            && let Some(release) = observation.release_record()
+            && release.has_failed()
+        {
+            return OperationKind::ROLL_BACK;
+        }
+        operation.kind
+    }
+
+    pub(super) fn handle_operation_end(&mut self, result: Result<OperationEnd, JoinError>) {
+        self.operation = None;
+        self.operation_ended_at = Instant::now();
+        match result {
+            Ok(mut end) => {
+                self.advise_on_snapshot(&mut end);
+                self.continue_after(&end);
+            }
+            Err(error) => {
+                mark_crashed(&mut self.state, self.shared.cloud.clock().now());
+                self.log(EventKind::OperationCrashed(error.to_string()));
+                self.give_up_queue(Cancellation::Obstacle);
+                self.refresh_soon();
+            }
+        }
+    }
+
+    fn continue_after(&mut self, end: &OperationEnd) {
+        if end.was_taken_back() {
+            self.record_taken_back(end);
+        } else if end.outdated() != Some(&Outdated::Withdrawn) {
+            self.record_end(&end.state, end.has_stepped_aside);
+        }
+        let had_resize = self.inbox.resize.get().is_some();
+        self.handle_progress(end.state.clone());
+        self.review_queue(end);
+        if self.operation.is_some() {
+            return;
+        }
+
+        // After a refresh, a refused operation would immediately be started again.
+        let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
+        let is_person_waiting = had_resize || self.inbox.queue.get(Lane::Change).is_some();
+        if !was_refused || (is_person_waiting && !end.was_locked_out()) {
+            self.must_refresh = true;
+        }
+        self.schedule();
+    }
+}
+
+/// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.
+fn has_scaled(operation: &OperationState) -> bool {
+    matches!(operation.kind.id(), Kind::Up | Kind::Down | Kind::Recover)
+        && operation.outcome.as_ref().is_some_and(Outcome::is_done)
+        && operation.on_their_way().is_empty()
+}
+
+/// Marks an operation as failed if its task crashed before it could report the result.
+pub(super) fn mark_crashed(state: &mut ClusterState, now: Timestamp) {
+    let Some(operation) = &mut state.operation else { return };
+    if operation.outcome.is_some() {
+        return;
+    }
+
+    let operation = Arc::make_mut(operation);
+    let text = "Internal error. Check the cluster after the next refresh";
+    operation.outcome = Some(Outcome::Failed(text.to_owned()));
+    operation.ended_at = Some(now);
+    for clone in &mut operation.clones {
+        clone.end_phase(now);
+    }
+}

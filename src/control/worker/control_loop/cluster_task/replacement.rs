@@ -1,0 +1,160 @@
+//! Replaces a clone for the interface. A driver does that beside this task, like a command on
+//! another machine, so that autoscaling can still add droplets between its steps.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::ClusterTask;
+use crate::control::scaling::{OperationState, Reporter};
+use crate::control::worker::control_loop::command::{ConfirmedReplacement, WaitingChange};
+use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::controller::ClusterController;
+use crate::control::worker::driver::Driver;
+use crate::control::worker::driver::replacement::Replacement;
+use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
+use crate::model::findings::Level;
+
+/// A replacement that was confirmed here, and has not ended.
+pub struct RunningReplacement {
+    pub(super) droplet: Droplet,
+    /// The reason that the events give for the replacement's operations.
+    reason: String,
+    /// The driver's progress and messages. The channel closes when the driver has ended.
+    pub(super) news: mpsc::UnboundedReceiver<News>,
+    /// The operation whose start was logged last.
+    announced: Option<Nonce>,
+}
+
+pub(super) enum News {
+    Progress(OperationState),
+    Message(Level, String),
+}
+
+impl ClusterTask<'_> {
+    pub(super) fn request_replacement(&mut self, confirmed: ConfirmedReplacement) {
+        if self.find_replaceable(confirmed.droplet).is_ok() {
+            self.request_change(WaitingChange::Replacement(confirmed));
+        } else {
+            // The replacement is impossible, and starting it logs the reason.
+            self.start_replacement(confirmed);
+        }
+    }
+
+    pub(super) fn start_replacement(&mut self, confirmed: ConfirmedReplacement) {
+        let id = confirmed.droplet;
+        let droplet = match self.find_replaceable(id) {
+            Ok(droplet) => droplet,
+            Err(why) => {
+                let text = format!("Nothing was replaced: {why}");
+                self.log(EventKind::Finding { level: Level::Warning, droplet: Some(id), text });
+                return;
+            }
+        };
+
+        let (sender, news) = mpsc::unbounded_channel();
+        let mut replacement = Replacement::new(droplet.clone(), confirmed.may_remove_first);
+        replacement.may_end_protection = confirmed.may_end_protection;
+        replacement.only_deletes = confirmed.only_deletes;
+        let verb = if confirmed.only_deletes { "deleting" } else { "replacing" };
+        let reason = format!("{verb} {}", droplet.name);
+        tokio::spawn(self.run_replacement(replacement, sender));
+        self.inbox.replacement =
+            Some(RunningReplacement { droplet, reason, news, announced: None });
+        self.publish_queue();
+    }
+
+    fn find_replaceable(&self, id: DropletId) -> Result<Droplet, String> {
+        if let Some(refusal) = &self.shared.refusal {
+            return Err(refusal.to_string());
+        }
+        if let Some(running) = &self.inbox.replacement {
+            return Err(format!("the replacement of {} is still running", running.droplet.name));
+        }
+        let droplet = self.state.observation.as_ref().and_then(|cluster| cluster.droplet(id));
+        droplet.cloned().ok_or_else(|| format!("droplet {id} is not in the cluster"))
+    }
+
+    /// Returns a future that runs a replacement. The future keeps the state's publisher alive, so
+    /// that stopping the control loop waits for the replacement.
+    fn run_replacement(
+        &self,
+        mut replacement: Replacement,
+        sender: mpsc::UnboundedSender<News>,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        let mut controller = ClusterController::new(
+            Arc::clone(&shared.cloud),
+            Arc::clone(&shared.hooks),
+            shared.settings.clone(),
+            Arc::clone(&self.state.spec),
+            Arc::clone(&self.inbox.policy),
+            Duration::ZERO,
+            Arc::clone(&shared.nonces),
+        )
+        .with_journal(shared.journal_writer.clone())
+        .with_writes_of(Arc::clone(self.runner.observer.cloud()));
+
+        async move {
+            // Sending fails if the control loop has ended.
+            let tell = |level, text: String| drop(sender.send(News::Message(level, text)));
+            let say = |text: &str| tell(Level::Info, text.to_owned());
+            let progress = sender.clone();
+            let report: Reporter =
+                Arc::new(move |state| drop(progress.send(News::Progress(state.clone()))));
+
+            let mut driver = Driver::new(&mut controller, &say, report, shared.stopped.clone());
+            let end = driver.replace_clone(&mut replacement, &|_| {}).await;
+
+            let observation = driver.observation.as_deref();
+            let result = replacement.describe(observation).to_string();
+            match end {
+                Ok(()) => tell(Level::Info, result),
+                Err(error) => {
+                    let why = start_sentence(&error.describe(), observation);
+                    tell(Level::Warning, format!("{why}. {result}"));
+                }
+            }
+        }
+    }
+
+    /// Shows the progress or a message of the replacement. `None` means that it has ended.
+    pub(super) fn handle_replacement_news(&mut self, news: Option<News>) {
+        let Some(running) = &mut self.inbox.replacement else { return };
+        let droplet = Some(running.droplet.id);
+
+        match news {
+            Some(News::Progress(operation)) => {
+                let is_new = running.announced.as_ref() != Some(&operation.nonce);
+                running.announced = Some(operation.nonce.clone());
+                let reason = running.reason.clone();
+
+                if is_new {
+                    let kind = operation.kind;
+                    let droplet = if kind.id().is_scale_down() { droplet } else { None };
+                    self.log(EventKind::OperationStarted { kind, droplet, reason });
+                }
+                self.show_step(operation);
+            }
+            Some(News::Message(level, text)) => {
+                self.log(EventKind::Finding { level, droplet, text });
+            }
+            None => {
+                self.inbox.replacement = None;
+                self.publish_queue();
+                self.refresh_soon();
+            }
+        }
+    }
+
+    fn show_step(&mut self, operation: OperationState) {
+        if operation.outcome.is_some() {
+            self.record_end(&operation, false);
+            self.operation_ended_at = Instant::now();
+            self.refresh_soon();
+        }
+        self.handle_progress(operation);
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides when a cluster is refreshed next.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::ClusterTask;
+use super::queue::Lane;
+use crate::control::worker::control_loop::command::WaitingChange;
+use crate::model::cluster::{Timing, elapsed};
+
+/// Clusters in the background are refreshed at this multiple of the normal interval.
+const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
+
+/// The shortest interval between refreshes during an operation.
+const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After this many poll intervals in one phase, and `MIN_LONG_PHASE`, an operation is only waiting.
+const LONG_PHASE_POLLS: u32 = 2;
+const MIN_LONG_PHASE: Duration = Duration::from_secs(60);
+
+/// The server's clock and the local one drift apart by a few milliseconds between two readings.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
+
+impl ClusterTask<'_> {
+    pub(super) fn refresh_soon(&mut self) {
+        self.must_refresh = true;
+        self.schedule();
+    }
+
+    /// Returns the time between two refreshes of a small cluster.
+    fn refresh_interval(&self) -> Duration {
+        let timing = &self.state.spec.timing;
+        let awaits_lock = self.inbox.queue.needs_lock();
+        // Autoscaling goes on as soon as a person on another machine has had their turn.
+        let observation = self.state.observation.as_ref();
+        let awaits_person = self.state.auto
+            && observation.is_some_and(|seen| seen.waiting_person(&self.state.spec).is_some());
+        let interval = if self.operation.is_some() || awaits_lock || awaits_person {
+            self.interval_during_operation()
+        } else if self.inbox.is_focused || self.state.auto {
+            timing.poll
+        } else {
+            timing.poll * BACKGROUND_INTERVAL_FACTOR
+        };
+
+        if self.shared.cloud.usage().is_running_short() {
+            interval.max(Timing::default().poll)
+        } else {
+            interval
+        }
+    }
+
+    /// Returns the refresh interval during an operation. It is longer for many clones and for
+    /// releases, which need the requests themselves, and during a long wait, when nothing changes.
+    fn interval_during_operation(&self) -> Duration {
+        let is_releasing = self
+            .state
+            .observation
+            .as_ref()
+            .is_some_and(|observation| observation.releasing.is_some());
+        let timing = &self.state.spec.timing;
+
+        let is_urgent = self.inbox.queue.get(Lane::Change).is_some_and(WaitingChange::is_urgent);
+        let interval = if (is_releasing && !is_urgent) || self.is_operation_waiting() {
+            timing.poll
+        } else {
+            let clones = self.state.running().map_or(1, |operation| operation.clones.len());
+            let slowdown = u32::try_from(clones).unwrap_or(u32::MAX);
+            timing.step_poll.saturating_mul(slowdown).min(timing.poll)
+        };
+        interval.max(MIN_OPERATION_REFRESH_INTERVAL)
+    }
+
+    fn is_operation_waiting(&self) -> bool {
+        let Some(operation) = self.state.running() else { return false };
+        let phases = operation.clones.iter().filter_map(|clone| clone.phases.last());
+        let Some(last_change) = phases.map(|phase| phase.started_at).max() else { return false };
+        let limit = (self.state.spec.timing.poll * LONG_PHASE_POLLS).max(MIN_LONG_PHASE);
+        elapsed(last_change, self.shared.cloud.clock().now()) > limit
+    }
+
+    pub(super) fn schedule(&mut self) {
+        let regular = self.next_regular_refresh();
+        let now = Instant::now();
+        let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };
+        self.next_refresh = due.max(now);
+
+        // The published time stays during a refresh, because it shows that the refresh hangs.
+        let is_refreshing = self.refresh_started > self.last_refresh;
+        if !is_refreshing {
+            self.publish_next_refresh(self.next_refresh - now);
+        }
+    }
+
+    fn next_regular_refresh(&self) -> Instant {
+        let interval = self.refresh_interval();
+        // Refreshing a large cluster takes a good part of its interval.
+        let stretched = match &self.state.observation {
+            Some(observation) => observation.refresh_interval(interval),
+            None => interval,
+        };
+        (self.last_refresh + interval).max(self.refresh_started + stretched)
+    }
+
+    /// Publishes the time of the next refresh by the server's clock, if it has changed.
+    fn publish_next_refresh(&mut self, delay: Duration) {
+        let next = self.shared.cloud.clock().now().checked_add(delay).ok();
+        if let Some(next) = next
+            && let Some(published) = self.state.next_refresh
+            && next.duration_since(published).unsigned_abs() < CLOCK_TOLERANCE
+        {
+            return;
+        }
+
+        self.state.next_refresh = next;
+        self.needs_publish = true;
+    }
+}

@@ -1,0 +1,102 @@
+//! Takes the snapshot of a confirmed release. That can take an hour, so it runs outside any
+//! operation and doesn't block autoscaling.
+
+use std::sync::Arc;
+
+use super::queue::Lane;
+use super::{ClusterJob, ClusterTask};
+use crate::control::scaling::{Change, OperationEnd, OperationError, OperationKind, Outcome};
+use crate::control::setup::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
+use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::controller::runner::Cancellation;
+use crate::io::cloud::ConsistentCloud;
+use crate::model::cluster::{Droplet, Image, Observation};
+use crate::model::findings::Level;
+use crate::model::policy::Warnings;
+use crate::model::release::Deployment;
+
+impl ClusterTask<'_> {
+    /// Starts the snapshot, and lets its release wait for it.
+    pub(super) fn request_snapshot(&mut self, change: WaitingChange) {
+        let actions = self.inbox.queue.wait(change, Warnings::default());
+        self.carry_out(actions);
+        let release = self.inbox.queue.get(Lane::Snapshot);
+        let Some(deployment) = release.and_then(WaitingChange::awaited_snapshot) else { return };
+
+        if let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member) {
+            self.start_snapshot(base.droplet.clone(), deployment.clone());
+        } else {
+            self.fail_snapshot(EventKind::OperationDropped(OperationKind::DEPLOY));
+        }
+    }
+
+    fn fail_snapshot(&mut self, event: EventKind) {
+        let action = self.inbox.queue.cancel(Lane::Snapshot, Cancellation::Obstacle);
+        self.carry_out(action);
+        self.log(event);
+    }
+
+    fn start_snapshot(&mut self, base: Droplet, deployment: Deployment) {
+        let name = deployment.snapshot.clone();
+        let text = format!(
+            "Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released",
+            base.name
+        );
+        self.log(EventKind::Finding { level: Level::Info, droplet: Some(base.id), text });
+
+        let cloud =
+            ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
+        let spec = Arc::clone(&self.state.spec);
+        self.jobs.spawn(async move {
+            let report = &|_: &str| {};
+            let release = SnapshotRelease::new(&spec, &deployment);
+            let taker =
+                SnapshotTaker { cloud: &cloud, report, release: Some(&release), reminds: false };
+            let result = taker.take(&base, &name).await;
+            ClusterJob::TookSnapshot(name, result.map_err(|error| release.explain(&error)))
+        });
+    }
+
+    /// Starts the release, unless another one has taken its place.
+    pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, String>) {
+        let release = self.inbox.queue.get(Lane::Snapshot);
+        if release.and_then(WaitingChange::awaited_snapshot).is_none_or(|it| it.snapshot != name) {
+            return;
+        }
+        let image = match result {
+            Ok(image) => image,
+            Err(text) => {
+                let kind = OperationKind::DEPLOY;
+                let outcome = Outcome::Failed(text);
+                self.fail_snapshot(EventKind::OperationEnded { kind, droplet: None, outcome });
+                return;
+            }
+        };
+
+        if let Some(WaitingChange::Operation(mut operation)) = self.inbox.queue.take(Lane::Snapshot)
+            && let Change::Deploy(deployment) = &mut operation.change
+        {
+            deployment.release.other.image = image.id;
+            self.must_clear_name_cache = true;
+            self.run_requested(*operation);
+        }
+        self.publish_queue();
+    }
+
+    /// If a release has failed to start, adds advice on how to release its snapshot later.
+    pub(super) fn advise_on_snapshot(&mut self, end: &mut OperationEnd) {
+        let Some(deployment) = self.controls.unreleased.take() else { return };
+        let Some(Outcome::Refused(text) | Outcome::Failed(text)) = &mut end.state.outcome else {
+            return;
+        };
+
+        let state = &self.state;
+        *text = match (&end.errors[..], &state.observation) {
+            ([OperationError::Refused(refusal)], Some(observation)) => {
+                deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
+            }
+            _ => format!("{text}. {}", deployment.advise_release()),
+        };
+    }
+}

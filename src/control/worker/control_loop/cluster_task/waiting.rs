@@ -1,0 +1,320 @@
+//! Connects the queue of confirmed changes to the cluster: tells it what has happened, and carries out
+//! its answers. While a change waits, this asks the operation that runs here to step aside, or tells
+//! other machines that a person waits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::ClusterTask;
+use super::queue::{Action, Lane};
+use crate::control::next::may_follow;
+use crate::control::scaling::{
+    Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection,
+};
+use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::control_loop::state::ClusterState;
+use crate::control::worker::controller::runner::Cancellation;
+use crate::control::worker::driver::hold::{HoldKind, HoldWriter};
+use crate::model::cluster::{DropletId, Urgency};
+use crate::model::findings::Level;
+use crate::model::policy::{Warning, Warnings};
+
+/// How long autoscaling holds back, so that a replacement that has just started can take the lock.
+const HEAD_START: Duration = Duration::from_secs(20);
+
+impl ClusterTask<'_> {
+    /// Starts a change that the user has confirmed, or lets it wait.
+    pub(super) fn request_change(&mut self, change: WaitingChange) {
+        let warnings = self.warnings(&change);
+        let is_blocked =
+            change.may_wait() && (self.is_busy() || awaits_clones(&change, &self.state));
+        if is_blocked {
+            let actions = self.inbox.queue.wait(change, warnings);
+            self.carry_out(actions);
+            self.schedule();
+        } else {
+            let recovery = self.recovery_before(&change);
+            let actions = self.inbox.queue.start_now(change, warnings, recovery);
+            self.carry_out(actions);
+        }
+    }
+
+    pub(super) fn request_resize(&mut self, resize: Resize) {
+        if let Some(refusal) = self.shared.refusal.clone() {
+            self.log_refusal(&resize.operation(), refusal);
+            return;
+        }
+        self.notice_taken_resize();
+
+        let actions = self.inbox.queue.wait(resize.operation().into(), Warnings::default());
+        self.inbox.resize.replace(Some(resize));
+        self.carry_out(actions);
+        self.start_due(Lane::Resize);
+        if self.operation.is_none() {
+            self.refresh_soon();
+        }
+    }
+
+    pub(super) fn withdraw(&mut self, lane: Lane) {
+        self.notice_taken_resize();
+        let action = self.inbox.queue.cancel(lane, Cancellation::Withdrawn);
+        if action.is_none() {
+            self.log(too_late());
+        }
+        self.carry_out(action);
+    }
+
+    pub(super) fn give_up_queue(&mut self, why: Cancellation) {
+        let actions = self.inbox.queue.give_up(why);
+        self.carry_out(actions);
+        self.shared.update(self.index, |published| published.clone_from(&self.state));
+    }
+
+    /// Starts the change of a lane if nothing is in its way, and its plan has gained no warning.
+    pub(super) fn start_due(&mut self, lane: Lane) {
+        self.inbox.queue.review(|change| awaits_clones(change, &self.state));
+        let Some(entry) = self.inbox.queue.due(lane).cloned() else { return };
+        if self.is_busy() || self.is_observation_outdated() {
+            return;
+        }
+
+        let mut warnings = self.warnings(&entry.change);
+        warnings.0.retain(|new| !entry.accepted.iter().any(|old| old.covers(new)));
+        let action = if warnings.is_empty() {
+            if matches!(entry.change, WaitingChange::Replacement(_)) {
+                self.inbox.head_start_until = Some(Instant::now() + HEAD_START);
+            }
+            let recovery = self.recovery_before(&entry.change);
+            self.inbox.queue.start_due(lane, recovery)
+        } else {
+            let name = entry.change.name();
+            let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
+            self.log(notice(Level::Warning, text));
+            self.state.unconfirmed = Some(Arc::new(entry.change));
+            self.inbox.queue.cancel(lane, Cancellation::Unconfirmed)
+        };
+        self.carry_out(action);
+    }
+
+    /// Lets the queue go on after any operation.
+    pub(super) fn review_queue(&mut self, end: &OperationEnd) {
+        let is_stopped = self.shared.stopped.is_cancelled();
+        let obstacle = |change: &WaitingChange| {
+            let operation = change.operation()?;
+            if !operation.kind().id().is_of_release() && !may_follow(operation, &end.state) {
+                return Some(Cancellation::Obstacle);
+            }
+            if is_stopped { Some(Cancellation::Exit) } else { None }
+        };
+
+        let mut actions = self.inbox.queue.end_operation(end.was_locked_out(), &obstacle);
+        // Others have added the droplets, and the person still wants to keep those.
+        if let [Action::EndResize(resize), ..] = &actions[..]
+            && matches!(end.outdated(), Some(Outdated::Reached { .. }))
+        {
+            self.inbox.resize.replace(None);
+            self.keep_count(resize);
+            actions.remove(0);
+        }
+        self.carry_out(actions);
+    }
+
+    /// Does what the queue has answered, and publishes what still waits.
+    pub(super) fn carry_out(&mut self, actions: impl IntoIterator<Item = Action>) {
+        for action in actions {
+            match action {
+                Action::Run(WaitingChange::Operation(operation)) => self.start(*operation),
+                Action::Run(WaitingChange::Replacement(it)) => self.start_replacement(it),
+                Action::Recover(recovery) => self.start(recovery),
+                Action::Cancel(change, why) => self.cancel(&change, why),
+                Action::EndResize(resize) => {
+                    self.inbox.resize.replace(None);
+                    self.log(EventKind::OperationDropped(resize.change.kind()));
+                }
+            }
+        }
+        self.publish_queue();
+    }
+
+    pub(super) fn publish_queue(&mut self) {
+        self.notice_taken_resize();
+        let queue = &mut self.inbox.queue;
+        queue.review(|change| awaits_clones(change, &self.state));
+        self.state.set_queued(queue.shown().cloned());
+        self.state.waiting = queue.get(Lane::Change).cloned();
+        self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
+        self.needs_publish = true;
+    }
+
+    /// Records a confirmed change that will not start, and reports it.
+    pub(super) fn cancel(&mut self, change: &WaitingChange, why: Cancellation) {
+        // The running operation can take a resize at any moment.
+        if let Some(resize) = change.resize()
+            && self.inbox.resize.replace(None).is_none()
+        {
+            if why == Cancellation::Withdrawn {
+                self.log(too_late());
+            }
+            return self.keep_count(resize);
+        }
+
+        let droplet = change.droplet().and_then(|id| self.state.observation.as_ref()?.droplet(id));
+        self.runner.record_cancellation(change.kind(), droplet, why);
+        let event = match (why, change.awaited_snapshot()) {
+            // The caller has reported these, with their cause.
+            (Cancellation::Unconfirmed, _) | (Cancellation::Obstacle, Some(_)) => return,
+            (Cancellation::Withdrawn, _) => {
+                notice(Level::Info, format!("{} was withdrawn", change.name()))
+            }
+            (Cancellation::Crash, _) | (_, None) => EventKind::OperationDropped(change.kind()),
+            (_, Some(deployment)) => {
+                let name = &deployment.snapshot;
+                let text =
+                    format!("Snapshot {name} is still taken and billed, but no longer released");
+                notice(Level::Warning, text)
+            }
+        };
+        self.log(event);
+    }
+
+    fn notice_taken_resize(&mut self) {
+        if self.inbox.resize.get().is_none()
+            && let Some(change) = self.inbox.queue.take(Lane::Resize)
+            && let Some(resize) = change.resize()
+        {
+            self.keep_count(resize);
+        }
+    }
+
+    /// Writes the limits of a resize that has started, unless somebody has set others meanwhile.
+    fn keep_count(&mut self, resize: &Resize) {
+        let Some(limits) = resize.keep else { return };
+        let Some(observation) = &self.state.observation else { return };
+
+        if observation.temporary_limits().is_some() || limits.until <= observation.at {
+            self.log(EventKind::OperationDropped(OperationKind::LIMIT));
+            return;
+        }
+        self.run_beside(Operation::requested(Change::Limit(Some(limits))));
+    }
+
+    fn is_busy(&self) -> bool {
+        self.operation.is_some() || self.is_locked_by_others()
+    }
+
+    /// Returns true if the observation predates the last operation's end, and so may not show it.
+    pub(super) fn is_observation_outdated(&self) -> bool {
+        self.observed_at < self.operation_ended_at
+    }
+
+    pub(super) fn has_head_start(&self) -> bool {
+        self.inbox.head_start_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Returns the new clones without which the minimum refuses the waiting change.
+    pub(super) fn needed_clones(&self) -> Vec<DropletId> {
+        self.inbox.queue.get(Lane::Change).map(|it| needed_by(it, &self.state)).unwrap_or_default()
+    }
+
+    /// Returns what the dialog would warn of now. A refusal is left to the operation.
+    fn warnings(&self, change: &WaitingChange) -> Warnings {
+        let Some(situation) = self.state.situation() else { return Warnings::default() };
+        match change {
+            // Each step of a release checks the cluster itself, and so does a resize.
+            _ if change.kind().id() == Kind::Deploy || !change.may_wait() => Warnings::default(),
+            WaitingChange::Operation(operation) => {
+                let Ok(mut plan) = situation.plan_in_turn(&operation.change) else {
+                    return Warnings::default();
+                };
+                plan.warnings.extend(self.limit_warning(&operation.change));
+                plan.warnings
+            }
+            WaitingChange::Replacement(replacement) => {
+                let Ok(plan) = situation.plan_replacement_in_turn(replacement.droplet) else {
+                    return Warnings::default();
+                };
+                let mut warnings = plan.summary().warnings;
+                warnings.extend(replacement.difference_to(&plan).map(str::to_owned));
+                warnings
+            }
+        }
+    }
+
+    fn limit_warning(&self, change: &Change) -> Option<Warning> {
+        let absent = change.absent_droplet()?;
+        self.state.assessment()?.limit_warning(&[absent], self.state.observation.as_ref()?)
+    }
+
+    /// Tells the holder of the lock who waits for it.
+    pub(super) fn announce_waiting(&mut self) {
+        let queue = &self.inbox.queue;
+        let needs_lock = queue.needs_lock();
+        let urgency = match queue.get(Lane::Change) {
+            Some(change) if needs_lock => change.urgency(),
+            _ => Urgency::Next,
+        };
+        self.urgent.set(urgency);
+
+        let is_behind_others = self.is_locked_by_others() || queue.was_locked_out;
+        let is_starting = queue.is_starting() || self.has_head_start();
+        // Without current data, the change could not start when the lock is free.
+        if self.retry_at.is_some() || (!needs_lock && !is_starting) {
+            self.inbox.waiting_tag = None;
+            return;
+        }
+
+        let is_written =
+            self.inbox.waiting_tag.as_ref().is_some_and(|(_, written)| *written == urgency);
+        let base = self.state.observation.as_ref().and_then(|observation| observation.base);
+        if needs_lock
+            && is_behind_others
+            && !is_written
+            && let Some(base) = base
+        {
+            let guard = self.write_hold(base, urgency);
+            self.inbox.waiting_tag = Some((guard, urgency));
+        }
+    }
+
+    /// Writes the tag of a waiting person, and keeps it until the guard is dropped. The task keeps
+    /// the state's publisher alive, so that a stop waits until the tag is deleted.
+    fn write_hold(&self, base: DropletId, urgency: Urgency) -> DropGuard {
+        let shared = Arc::clone(&self.shared);
+        let kind = HoldKind::WaitingPerson(urgency);
+        let hold = HoldWriter::new(kind, &self.runner, base, shared.stopped.clone());
+        let ended: CancellationToken = shared.stopped.child_token();
+        let guard = ended.clone().drop_guard();
+        tokio::spawn(async move {
+            hold.during(ended.cancelled()).await;
+            drop(shared);
+        });
+        guard
+    }
+}
+
+/// Returns true if a change needs new clones for the minimum, or removes one that cannot be deleted yet.
+fn awaits_clones(change: &WaitingChange, state: &ClusterState) -> bool {
+    let Some(resize) = change.resize() else { return !needed_by(change, state).is_empty() };
+    let Some(observation) = &state.observation else { return true };
+    let Change::Down(Selection::Droplets(ids)) = &resize.change else { return false };
+    observation.being_created().any(|clone| ids.contains(&clone.droplet.id))
+}
+
+fn needed_by(change: &WaitingChange, state: &ClusterState) -> Vec<DropletId> {
+    match (change.operation(), state.situation()) {
+        (Some(operation), Some(situation)) => situation.needed_clones(&operation.change),
+        _ => Vec::new(),
+    }
+}
+
+fn too_late() -> EventKind {
+    notice(Level::Warning, "Too late to withdraw: nothing is waiting any more".to_owned())
+}
+
+fn notice(level: Level, text: String) -> EventKind {
+    EventKind::Finding { level, droplet: None, text }
+}

@@ -1,0 +1,203 @@
+//! Commands from the user to the control loop.
+
+use std::time::Duration;
+
+use super::start::ClusterSetup;
+use crate::control::scaling::{
+    Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize,
+};
+use crate::model::cluster::{DropletId, Urgency};
+
+/// A command from the user. `cluster` is an index into [`AppState::clusters`](super::state::AppState).
+#[derive(Debug, Clone, PartialEq)]
+pub enum Command {
+    /// Refreshes everything now.
+    Refresh { cluster: usize },
+    /// Turns autoscaling on or off.
+    Auto { cluster: usize, on: bool },
+    /// Runs an operation. The user has confirmed it.
+    Run { cluster: usize, operation: Operation },
+    /// Changes the number of droplets as soon as possible. It replaces a resize that has not
+    /// started, and `None` withdraws that.
+    Resize { cluster: usize, resize: Option<Resize> },
+    /// Withdraws the change that is waiting, other than a number of droplets.
+    Withdraw { cluster: usize },
+    /// Replaces a clone. The user has confirmed it.
+    Replace { cluster: usize, confirmed: ConfirmedReplacement },
+    /// Cancels the removal of these clones, which a [`Self::Resize`] has asked for. If that resize
+    /// has not started, all of it is withdrawn.
+    PutBack { cluster: usize, droplets: Vec<DropletId> },
+    /// Refreshes this cluster at the full rate, and the others less often.
+    Focus { cluster: usize },
+    /// Reports which rows are on the screen while the account or one of its groups has the focus,
+    /// so that their metrics are fetched.
+    Show {
+        droplets: Vec<DropletId>,
+        /// The groups, the selected one first.
+        groups: Vec<usize>,
+    },
+    /// Sets how much history is kept.
+    Range {
+        cluster: usize,
+        /// How far back the history goes.
+        range: Duration,
+    },
+    /// Fetches details of a droplet until the next such command.
+    Inspect {
+        cluster: usize,
+        /// The droplet, or `None` to stop.
+        droplet: Option<DropletId>,
+    },
+    /// Uses a changed configuration as soon as no operation is running.
+    Configure {
+        cluster: usize,
+        /// The cluster's new configuration. It does not turn autoscaling on or off.
+        setup: ClusterSetup,
+    },
+    /// Reports a problem with a changed configuration.
+    ReportConfiguration { cluster: usize, problem: String },
+    /// Changes the simulated cloud of the demo.
+    Demo(DemoCommand),
+    /// Stalls the demo's database, or ends that. [`DemoCommand`] is released and cannot grow.
+    StallDatabase(bool),
+    /// Lets a droplet of the demo fail its requests but pass its health check, or ends that.
+    FailRequests(DropletId, bool),
+    /// Starts or stops the demo's crawler.
+    Crawl(bool),
+}
+
+impl Command {
+    /// Returns true if a control loop that stops still carries this out. Other changes would be
+    /// interrupted while they lock the cluster.
+    pub(crate) fn outlasts_stop(&self) -> bool {
+        match self {
+            Self::Run { operation, .. } => operation.kind().id().needs_no_lock(),
+            Self::PutBack { .. } => true,
+            _ => false,
+        }
+    }
+}
+
+/// The replacement of a clone, with what the user has agreed to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConfirmedReplacement {
+    pub droplet: DropletId,
+    /// Whether the confirmed plan removes the old clone before the new one is added.
+    pub may_remove_first: bool,
+    /// Whether the clone may be deleted although `detach` has protected it.
+    pub may_end_protection: bool,
+    /// Whether the confirmed plan adds no clone.
+    pub only_deletes: bool,
+}
+
+impl ConfirmedReplacement {
+    /// Returns the usual replacement, which adds the new clone first and ends no protection.
+    pub fn of(droplet: DropletId) -> Self {
+        Self { droplet, may_remove_first: false, may_end_protection: false, only_deletes: false }
+    }
+
+    /// Says how a newer plan differs from what the user has agreed to.
+    pub(crate) fn difference_to(self, plan: &ReplacementPlan) -> Option<&'static str> {
+        if self.may_end_protection && !plan.ends_protection {
+            return Some("the clone is no longer out");
+        }
+        match (self.only_deletes, plan.only_deletes()) {
+            (true, false) => Some("the cluster may need another clone in its place"),
+            (false, true) => Some("the cluster no longer needs a clone in its place"),
+            _ => None,
+        }
+    }
+}
+
+/// A confirmed change that can wait for another operation.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum WaitingChange {
+    Operation(Box<Operation>),
+    Replacement(ConfirmedReplacement),
+}
+
+impl From<Operation> for WaitingChange {
+    fn from(operation: Operation) -> Self {
+        Self::Operation(Box::new(operation))
+    }
+}
+
+impl WaitingChange {
+    pub fn operation(&self) -> Option<&Operation> {
+        if let Self::Operation(operation) = self { Some(operation) } else { None }
+    }
+
+    pub fn resize(&self) -> Option<&Resize> {
+        if let Origin::Resize(resize) = &self.operation()?.origin { Some(resize) } else { None }
+    }
+
+    /// Returns the release, if its snapshot has not been taken yet.
+    pub fn awaited_snapshot(&self) -> Option<&Deployment> {
+        match &self.operation()?.change {
+            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            _ => None,
+        }
+    }
+
+    /// Returns false for a scaling, which the service's URL can ask for and which is then refused while
+    /// the cluster is busy. A person's number of droplets waits by the rules of a resize.
+    pub fn may_wait(&self) -> bool {
+        let kind = self.operation().map(|operation| operation.kind().id());
+        !matches!(kind, Some(Kind::Up | Kind::Down | Kind::Recover | Kind::Limit))
+    }
+
+    /// Returns the kind of its first operation.
+    pub fn kind(&self) -> &'static OperationKind {
+        match self {
+            Self::Operation(operation) => operation.kind(),
+            Self::Replacement(confirmed)
+                if confirmed.may_remove_first || confirmed.only_deletes =>
+            {
+                OperationKind::DOWN
+            }
+            Self::Replacement(_) => OperationKind::UP,
+        }
+    }
+
+    pub fn droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::Operation(operation) => operation.change.droplet(),
+            Self::Replacement(confirmed) => Some(confirmed.droplet),
+        }
+    }
+
+    /// Returns the name of the change, for the start of a sentence.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Operation(operation) => operation.kind().name,
+            Self::Replacement(confirmed) if confirmed.only_deletes => "Deletion",
+            Self::Replacement(_) => "Replacement",
+        }
+    }
+
+    pub fn urgency(&self) -> Urgency {
+        match self {
+            Self::Operation(operation) => operation.change.urgency(),
+            Self::Replacement(_) => Urgency::Next,
+        }
+    }
+
+    pub fn is_urgent(&self) -> bool {
+        self.urgency() >= Urgency::Now
+    }
+}
+
+/// A change to the simulated cloud of the demo.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum DemoCommand {
+    /// Multiplies the traffic of the scenario.
+    Load(f64),
+    /// Powers a droplet off, like a crash.
+    KillDroplet(DropletId),
+    /// Lets the application on a droplet fail.
+    BreakDroplet(DropletId),
+    /// Starts or stops a runaway process on a droplet.
+    Runaway(DropletId),
+    /// Starts or ends an outage of the API.
+    Outage(bool),
+}

@@ -1,0 +1,680 @@
+//! The events of a cluster.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::ser::{Serialize, SerializeStruct, Serializer};
+
+use super::state::{ClusterState, ConnectionState};
+use crate::control::scaling::{Kind, OperationKind, Outcome};
+use crate::io::cloud::{CloudError, Usage, WrongClock};
+use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
+use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
+use crate::model::policy::{Decision, Refusal};
+use crate::util::amount::plural;
+use crate::util::sort::Sort;
+use crate::util::text::{capitalize, clean};
+
+/// How many events are kept for each cluster.
+const MAX_EVENTS: usize = 1000;
+
+/// A scaling record explains the changes in the number of droplets within this time.
+const SAME_CHANGE: Duration = Duration::from_secs(600);
+
+/// The API may show the effect of an operation this long after its end.
+pub(super) const MAX_LAG: Duration = Duration::from_secs(120);
+
+/// Something that happened to a cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Event {
+    /// Identifies the event within its cluster. Rises with each event.
+    pub id: u64,
+    /// The time, by the server's clock; the last time if it happened repeatedly.
+    pub at: Timestamp,
+    pub kind: EventKind,
+    /// How many times in a row the event happened.
+    pub count: u32,
+}
+
+/// An event that is about to be recorded.
+#[derive(Debug)]
+pub(super) struct NewEvent {
+    pub kind: EventKind,
+    pub logged_text: String,
+    pub topic: Option<Topic>,
+}
+
+impl NewEvent {
+    /// Creates the event for a problem. Only the logged text includes the advice.
+    pub fn of_problem(problem: &Notice) -> Self {
+        let Notice { level, droplet, .. } = *problem;
+        let topic = match problem.kind {
+            NoticeKind::LikelyCause(CauseKind::Waiting) => Some(Topic::Stall),
+            _ => problem.findings.first().and_then(Topic::of),
+        };
+        Self {
+            kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
+            logged_text: problem.lasting_text(),
+            topic,
+        }
+    }
+}
+
+impl From<EventKind> for NewEvent {
+    fn from(kind: EventKind) -> Self {
+        Self { logged_text: kind.text(), kind, topic: None }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum EventKind {
+    /// Autoscaling was turned on or off.
+    Autoscaling {
+        on: bool,
+    },
+    /// Autoscaling could not be turned on.
+    AutoscalingRefused(Refusal),
+    /// The policy recommends scaling, and nothing acts on it.
+    Recommendation {
+        decision: Arc<Decision>,
+        is_autoscaling: bool,
+    },
+    OperationStarted {
+        kind: &'static OperationKind,
+        /// The droplet to remove, if it was named.
+        droplet: Option<DropletId>,
+        reason: String,
+    },
+    OperationEnded {
+        kind: &'static OperationKind,
+        /// The droplet that the operation worked on, if there was exactly one.
+        droplet: Option<DropletId>,
+        outcome: Outcome,
+    },
+    /// A changed configuration is used from now on.
+    Configured,
+    /// A changed configuration is not used, or only a part of it.
+    ConfigurationProblem(String),
+    /// An operation was not started.
+    OperationRefused {
+        kind: &'static OperationKind,
+        /// The droplet to remove, if it was named.
+        droplet: Option<DropletId>,
+        refusal: Refusal,
+    },
+    /// A confirmed operation was not started, because the previous one did not succeed.
+    OperationDropped(&'static OperationKind),
+    /// An operation ended because of a bug.
+    OperationCrashed(String),
+    /// The task that watches the cluster ended because of a bug. It restarts.
+    TaskCrashed(String),
+    /// The cluster cannot be read.
+    Disconnected(CloudError),
+    /// The cluster can be read again.
+    Reconnected {
+        after: Duration,
+    },
+    /// Droplets were added by others.
+    DropletsAdded {
+        droplets: Vec<DropletId>,
+        /// The names of the droplets. A long list is shortened to the first and last ones.
+        names: String,
+    },
+    /// Droplets were removed, and not by dropscale.
+    DropletsRemoved {
+        droplets: Vec<DropletId>,
+        /// The names of the droplets. A long list is shortened to the first and last ones.
+        names: String,
+    },
+    /// Another process has scaled the cluster, or an earlier one.
+    Scaled(ScalingRecord),
+    /// The number of serving droplets changed before this program started.
+    ServingChanged {
+        from: usize,
+        to: usize,
+    },
+    /// Something is wrong with the cluster.
+    Finding {
+        /// How important the problem is.
+        level: Level,
+        /// The droplet, if the problem is about only one.
+        droplet: Option<DropletId>,
+        /// The problem and what to do.
+        text: String,
+    },
+    /// A problem no longer exists.
+    FindingResolved {
+        /// The droplet, if the problem was about only one.
+        droplet: Option<DropletId>,
+        /// What is true now.
+        text: String,
+    },
+    ClockOff(WrongClock),
+    /// Most API requests of this hour are used up.
+    FewRequestsLeft(Usage),
+}
+
+/// How a process knows of a step of a release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Witness {
+    /// The process has made the step itself.
+    Actor,
+    /// The process has seen a change that such a step would explain.
+    Observer,
+}
+
+/// What an event is about, if an operation or a step of a recorded incident can state the same fact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Topic {
+    /// The start or the end of server errors.
+    Errors,
+    ReleaseStart,
+    /// A step of a release has failed, which is how a rejection is reported.
+    ReleaseFailure,
+    /// A droplet was taken out of the load balancer.
+    TakeOut,
+    /// A droplet is off, or on again.
+    Power,
+    /// All droplets wait for something, such as a database.
+    Stall,
+    /// A topic that a later version of dropscale has recorded.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Topic {
+    pub(super) fn of(finding: &Finding) -> Option<Self> {
+        match finding.kind {
+            FindingKind::ServerErrors { .. } => Some(Self::Errors),
+            FindingKind::Releasing { .. } => Some(Self::ReleaseStart),
+            FindingKind::TakenOut => Some(Self::TakeOut),
+            FindingKind::Off => Some(Self::Power),
+            _ => None,
+        }
+    }
+}
+
+impl EventKind {
+    /// Reports what another dropscale has done. No other finding has this level.
+    pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: String) -> Self {
+        Self::Finding { level: Level::Done, droplet, text }
+    }
+
+    /// Reports a routine removal by another dropscale. Unlike other removals, it is no warning.
+    pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
+        let droplet = only_droplet(droplets);
+        let was = if droplet.is_some() { "was" } else { "were" };
+        let text = format!("{} {was} removed by another dropscale", describe(droplets, names));
+        Self::done_elsewhere(droplet, text)
+    }
+
+    /// Returns how important the event is.
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Finding { level, .. } => *level,
+            Self::OperationEnded { kind, droplet, outcome } => match outcome {
+                Outcome::Done(_) => success_level(kind, *droplet),
+                Outcome::Refused(_) => refusal_level(kind),
+                Outcome::Failed(_) => Level::Error,
+            },
+            Self::OperationRefused { kind, .. } => refusal_level(kind),
+            Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
+            Self::Autoscaling { .. }
+            | Self::Recommendation { .. }
+            | Self::OperationStarted { .. }
+            | Self::DropletsAdded { .. }
+            | Self::Configured
+            | Self::Scaled(_)
+            | Self::ServingChanged { .. } => Level::Info,
+            Self::AutoscalingRefused(_)
+            | Self::ConfigurationProblem(_)
+            | Self::OperationDropped(_)
+            | Self::DropletsRemoved { .. }
+            | Self::ClockOff(_)
+            | Self::FewRequestsLeft(_) => Level::Warning,
+            Self::OperationCrashed(_) | Self::TaskCrashed(_) | Self::Disconnected(_) => {
+                Level::Error
+            }
+        }
+    }
+
+    /// Returns true if the event only says what autoscaling would do, or what it is waiting for.
+    /// The headline shows that for as long as it applies, so lists of events leave it out.
+    pub(crate) fn is_outlook(&self) -> bool {
+        let Self::Recommendation { decision, is_autoscaling } = self else { return false };
+        !is_autoscaling || !decision.blocked_by.iter().any(is_worth_logging)
+    }
+
+    /// Returns true if the event is only logged with `-v`, because it requires no action.
+    fn is_detail(&self) -> bool {
+        match self {
+            Self::Finding { level, .. } => *level == Level::Info,
+            // A step that stays impossible becomes a finding.
+            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
+                kind.id().is_release_step()
+            }
+            Self::Recommendation { decision, is_autoscaling } => {
+                *is_autoscaling && !decision.blocked_by.iter().any(is_worth_logging)
+            }
+            _ => false,
+        }
+    }
+
+    fn log(&self, cluster: &str, text: &str) {
+        if self.is_detail() {
+            tracing::debug!(cluster, "{text}");
+            return;
+        }
+        match self.level() {
+            Level::Info | Level::Done => tracing::info!(cluster, "{text}"),
+            Level::Warning => tracing::warn!(cluster, "{text}"),
+            Level::Error => tracing::error!(cluster, "{text}"),
+        }
+    }
+
+    /// Returns the droplet, if the event is about exactly one.
+    pub fn droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::OperationStarted { droplet, .. }
+            | Self::OperationEnded { droplet, .. }
+            | Self::OperationRefused { droplet, .. }
+            | Self::Finding { droplet, .. }
+            | Self::FindingResolved { droplet, .. } => *droplet,
+            Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => {
+                only_droplet(droplets)
+            }
+            Self::Recommendation { decision, .. } => decision.target(),
+            _ => None,
+        }
+    }
+
+    /// Describes the event in one line.
+    pub fn text(&self) -> String {
+        let text = match self {
+            Self::Autoscaling { on } => {
+                format!("Autoscaling is {}", if *on { "on" } else { "off" })
+            }
+            Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
+            Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
+            Self::Recommendation { decision, .. } => {
+                format!("Autoscaling is off here. {}", describe_advice(decision))
+            }
+            Self::OperationStarted { kind, reason, .. } => {
+                let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };
+                format!("{} {verb}: {reason}", kind.name)
+            }
+            Self::OperationEnded { kind, outcome, .. } => describe_outcome(kind, outcome),
+            Self::OperationRefused { kind, refusal, .. } => {
+                format!("{} refused: {refusal}", kind.name)
+            }
+            Self::OperationDropped(kind) => {
+                format!("{} was not started. Confirm it again if you still want it", kind.name)
+            }
+            Self::OperationCrashed(error) => {
+                format!(
+                    "Internal error during an operation. Run `dropscale doctor --fix` to finish \
+                     or undo it ({error})"
+                )
+            }
+            Self::TaskCrashed(error) => {
+                format!("Internal error. This cluster is refreshed again in 10s ({error})")
+            }
+            Self::Disconnected(error) => error.explain(),
+            Self::Reconnected { after } => {
+                format!("The cluster can be read again after {}", format_duration(*after))
+            }
+            Self::DropletsAdded { droplets, names } => {
+                format!("{} joined the cluster", describe(droplets, names))
+            }
+            Self::DropletsRemoved { droplets, names } => {
+                format!("{} left the cluster", describe(droplets, names))
+            }
+            Self::Configured => "The changed configuration applies now".to_owned(),
+            Self::ConfigurationProblem(problem) => problem.clone(),
+            Self::Scaled(ScalingRecord { from, to, reason, host, .. }) => {
+                format!("{from} → {to} droplets: {reason} ({host})")
+            }
+            Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
+            Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),
+            Self::ClockOff(clock) => {
+                format!("The local clock is {clock} the server's. dropscale uses the server's time")
+            }
+            Self::FewRequestsLeft(usage) => format!(
+                "{} of {} API requests are left this hour. Some metrics are updated less often",
+                usage.hour_left, usage.hour_limit
+            ),
+        };
+        clean(&text).into_owned()
+    }
+}
+
+fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Level {
+    if kind.id() == Kind::StartDraining {
+        return Level::Info;
+    }
+    // The steps of a rollback succeed, but the release has failed.
+    if kind.id() == Kind::RollBack {
+        return if droplet.is_some() { Level::Info } else { Level::Warning };
+    }
+    Level::Done
+}
+
+fn refusal_level(kind: &'static OperationKind) -> Level {
+    // Recoveries and release steps are routinely refused when another controller is faster.
+    if kind.id().is_recovery() || kind.id().is_release_step() {
+        Level::Info
+    } else {
+        Level::Warning
+    }
+}
+
+fn is_worth_logging(refusal: &Refusal) -> bool {
+    match refusal {
+        // A finding already reports this refusal.
+        Refusal::Incomplete { .. } => false,
+        Refusal::AdviseOnly => true,
+        _ => refusal.needs_attention(),
+    }
+}
+
+/// Says what autoscaling would do. Its cooldown or pause does not hold a person back.
+fn describe_advice(decision: &Decision) -> String {
+    if decision.action == decision.wanted {
+        return format!("Recommended: {decision}");
+    }
+    if decision.blocked_by.iter().all(Refusal::holds_only_autoscaling) {
+        return format!("It would {}: {}", decision.wanted, decision.why());
+    }
+    capitalize(&decision.to_string())
+}
+
+fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
+    let result = match outcome {
+        Outcome::Done(text) if kind.id().is_of_release() || kind.id().is_of_pause() => {
+            return text.clone();
+        }
+        // The step that rejects a version has done its job, and its text says what has failed.
+        Outcome::Failed(text) if kind.id().is_release_step() => return text.clone(),
+        Outcome::Done(_) if matches!(kind.id(), Kind::StepAside | Kind::StartDraining) => {
+            "is waiting"
+        }
+        Outcome::Done(_) => "finished",
+        Outcome::Refused(_) => "refused",
+        Outcome::Failed(_) => "failed",
+    };
+    format!("{} {result}: {}", kind.name, outcome.text())
+}
+
+fn only_droplet(droplets: &[DropletId]) -> Option<DropletId> {
+    match droplets {
+        [only] => Some(*only),
+        _ => None,
+    }
+}
+
+/// Returns the name of a droplet, or the number of several with the names of the first and last
+/// ones.
+fn describe(droplets: &[DropletId], names: &str) -> String {
+    if droplets.len() == 1 {
+        names.to_owned()
+    } else {
+        format!("{} ({names})", plural(droplets.len(), "droplet"))
+    }
+}
+
+impl Event {
+    /// Returns how important the event is.
+    pub fn level(&self) -> Level {
+        self.kind.level()
+    }
+
+    /// Describes the event in one line.
+    pub fn text(&self) -> String {
+        self.kind.text()
+    }
+}
+
+impl Serialize for Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_struct("Event", 4)?;
+        fields.serialize_field("at", &self.at)?;
+        fields.serialize_field("level", &self.level())?;
+        fields.serialize_field("text", &self.text())?;
+        fields.serialize_field("count", &self.count)?;
+        fields.end()
+    }
+}
+
+impl ClusterState {
+    /// Returns all events, the newest first. What others did, and what happened before the first
+    /// refresh, is known from the scaling records and from the load balancer.
+    pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
+        let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
+
+        for record in self.log.iter().filter(|record| !self.was_operating(record.at)) {
+            // An id from the time in milliseconds is far above the counted ids of ordinary events.
+            let id = record.at.as_millisecond().unsigned_abs() + 1;
+            let kind = EventKind::Scaled(record.clone());
+            all.push(Cow::Owned(Event { id, at: record.at, kind, count: 1 }));
+        }
+
+        for change in changes(self.history.serving.samples()) {
+            let precedes_events = self.events.first().is_none_or(|first| change.at < first.at);
+            if precedes_events && !self.is_recorded(&change) {
+                all.push(Cow::Owned(change));
+            }
+        }
+
+        // Events of the same second keep their order.
+        all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
+        all.into_iter()
+    }
+
+    /// Returns true if an event is about a problem that still exists, or about the running
+    /// operation.
+    pub fn is_ongoing(&self, event: &Event) -> bool {
+        match &event.kind {
+            EventKind::Finding { droplet, level, .. } => {
+                // Texts cannot be compared, because they contain times. An event without a droplet
+                // is about several, or about none.
+                self.findings.iter().any(|finding| {
+                    let is_same_droplet = droplet.is_none() || finding.droplet == *droplet;
+                    is_same_droplet && finding.level() == *level
+                })
+            }
+            EventKind::Disconnected(_) => {
+                matches!(self.connection, ConnectionState::Failing { .. })
+            }
+            EventKind::OperationStarted { .. } => self.running().is_some_and(|operation| {
+                operation.started_at.as_second() <= event.at.as_second() + 1
+            }),
+            _ => false,
+        }
+    }
+
+    /// Returns how this process knows of a release step, or `None` if the event cannot be one.
+    pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
+        let is_unmanaged = |id: &DropletId| {
+            let member = self.observation.as_ref().and_then(|seen| seen.member(*id));
+            member.is_some_and(|member| member.role == Role::Guest)
+        };
+        match &event.kind {
+            EventKind::OperationEnded { kind, outcome: Outcome::Done(_), .. }
+                if kind.id().is_of_release() =>
+            {
+                Some(Witness::Actor)
+            }
+            EventKind::DropletsAdded { droplets, .. } if droplets.iter().any(is_unmanaged) => None,
+            EventKind::DropletsAdded { .. }
+            | EventKind::ServingChanged { .. }
+            | EventKind::Finding { level: Level::Done, .. } => Some(Witness::Observer),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn topic(&self, event: &Event) -> Option<Topic> {
+        let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else {
+            return self.topics.get(&event.id).copied();
+        };
+        match outcome {
+            Outcome::Done(_) if kind.id() == Kind::Deploy => Some(Topic::ReleaseStart),
+            Outcome::Failed(_) if kind.id().is_release_step() => Some(Topic::ReleaseFailure),
+            _ => None,
+        }
+    }
+
+    /// Returns true if a scaling record explains a change in the number of serving droplets.
+    fn is_recorded(&self, change: &Event) -> bool {
+        let EventKind::ServingChanged { from, to } = change.kind else { return false };
+        self.log.iter().any(|record| {
+            let has_same_direction = (record.from < record.to) == (from < to);
+            let is_shortly_before =
+                record.at <= change.at && elapsed(record.at, change.at) <= SAME_CHANGE;
+            has_same_direction && is_shortly_before
+        })
+    }
+
+    /// Returns true if an operation of this process was running then.
+    fn was_operating(&self, at: Timestamp) -> bool {
+        let second = at.as_second();
+        for event in self.events.iter().rev().filter(|event| event.at.as_second() <= second) {
+            match event.kind {
+                EventKind::OperationStarted { .. } => return true,
+                EventKind::OperationEnded { .. } => return event.at.as_second() == second,
+                _ => {}
+            }
+        }
+        false
+    }
+}
+
+/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes
+/// when samples come and go.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
+fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
+    counts.windows(2).filter_map(|pair| {
+        let from = pair[0].value as usize;
+        let to = pair[1].value as usize;
+        if from == to {
+            return None;
+        }
+
+        let at = pair[1].at;
+        // An id from the time in milliseconds is far above the counted ids of ordinary events.
+        let id = at.as_millisecond().unsigned_abs();
+        Some(Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 })
+    })
+}
+
+/// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
+pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
+    let event = event.into();
+    if is_effect_of_own_operation(&event, cluster, at) {
+        return;
+    }
+
+    let NewEvent { kind, logged_text, topic } = event;
+    if cluster.events.last().is_none_or(|last| last.kind != kind) {
+        kind.log(&cluster.spec.name, &logged_text);
+    }
+    add(&mut cluster.events, at, kind);
+
+    if let Some(topic) = topic
+        && let (Some(oldest), Some(newest)) = (cluster.events.first(), cluster.events.last())
+    {
+        let topics = Arc::make_mut(&mut cluster.topics);
+        topics.retain(|id, _| *id >= oldest.id);
+        topics.insert(newest.id, topic);
+    }
+}
+
+/// Returns true if a refresh has only seen what an operation of this process reports itself.
+fn is_effect_of_own_operation(event: &NewEvent, cluster: &ClusterState, now: Timestamp) -> bool {
+    let cause = match (event.topic, &event.kind) {
+        (Some(Topic::TakeOut), EventKind::Finding { .. }) => Kind::Detach,
+        (Some(Topic::Power), EventKind::FindingResolved { .. }) => Kind::PowerOn,
+        _ => return false,
+    };
+    let droplet = event.kind.droplet();
+    if cluster.running().is_some_and(|it| it.kind.id() == cause && it.droplet() == droplet) {
+        return true;
+    }
+
+    let mut recent = cluster.events.iter().rev().take_while(|it| elapsed(it.at, now) <= MAX_LAG);
+    recent.any(|earlier| match &earlier.kind {
+        EventKind::OperationEnded { kind, droplet: changed, outcome } => {
+            kind.id() == cause && *changed == droplet && outcome.is_done()
+        }
+        _ => false,
+    })
+}
+
+fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {
+    let events = Arc::make_mut(events);
+    if let Some(last) = events.last_mut()
+        && last.kind == kind
+    {
+        last.count = last.count.saturating_add(1);
+        last.at = at;
+    } else {
+        let id = events.last().map_or(0, |last| last.id + 1);
+        events.push(Event { id, at, kind, count: 1 });
+    }
+
+    let surplus = events.len().saturating_sub(MAX_EVENTS);
+    events.drain(..surplus);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    #[test]
+    fn repeated_events_are_counted_with_the_time_of_the_last_one() {
+        let mut events = Arc::default();
+        for (second, on) in [(1, true), (2, true), (3, false), (4, true)] {
+            add(&mut events, at(second), EventKind::Autoscaling { on });
+        }
+        let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
+        assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
+    }
+
+    #[test]
+    fn a_past_change_stays_when_older_samples_are_forgotten_and_newer_ones_arrive() {
+        let counts = [6.0, 5.0, 4.0, 3.0]
+            .into_iter()
+            .zip(0..)
+            .map(|(value, minute)| Sample { at: at(minute * 60), value });
+        let counts: Vec<Sample> = counts.collect();
+        let [before, after] = [&counts[..3], &counts[1..]]
+            .map(|counts| changes(counts).find(|event| event.at == at(120)));
+        assert!(before.is_some() && before == after, "{before:?}, {after:?}");
+    }
+
+    #[test]
+    fn only_the_newest_events_are_kept() {
+        let mut events = Arc::default();
+        for second in 0..1500 {
+            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()));
+        }
+        assert_eq!((events.len(), events[0].at), (MAX_EVENTS, at(500)));
+    }
+
+    #[test]
+    fn names_from_the_api_cannot_control_the_terminal() {
+        let event = EventKind::DropletsAdded {
+            droplets: vec![DropletId(1)],
+            names: "a\u{1b}[2J\nb".to_owned(),
+        };
+        assert_eq!(event.text(), "a[2J b joined the cluster");
+    }
+}

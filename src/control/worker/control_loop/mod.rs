@@ -1,0 +1,23 @@
+//! The loop of the interface and the service. Commands come in through a channel (`command`), and the
+//! latest `state` goes out through another. Nothing here knows how that state is displayed.
+//!
+//! - `start` runs one `cluster_task` for each cluster, and one task for the `account`.
+//! - `changes` finds what is worth an `event`, and `outage` decides when to retry a failed refresh.
+//! - `detail` fetches more about the droplet that is shown, as often as `detail_schedule` allows.
+//! - `review` reads what changes rarely, and `shared_cache` shares the metrics with commands.
+//! - `expected` and `substitute` tell the interface what the cluster will look like.
+
+pub mod account;
+mod changes;
+mod cluster_task;
+pub mod command;
+mod detail;
+mod detail_schedule;
+pub mod event;
+pub mod expected;
+pub mod outage;
+pub mod review;
+pub mod shared_cache;
+pub mod start;
+pub mod state;
+mod substitute;

@@ -1,0 +1,139 @@
+//! Reads now and then what no decision needs, but people should know: certificates, sticky sessions,
+//! and the snapshots that a release would delete. These reads run beside the control loop, so the
+//! results have a channel of their own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use tokio::sync::watch;
+
+use super::state::{AppState, ClusterState};
+use crate::control::observe::{
+    CertificateWatch, SnapshotUsesError, has_sticky_sessions, read_snapshot_uses,
+};
+use crate::io::cloud::digitalocean::Client;
+use crate::io::hook::SharedSettings;
+use crate::model::cluster::{Observation, elapsed};
+use crate::model::findings::Notice;
+use crate::model::release::{SnapshotRetention, SnapshotUses};
+
+const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
+
+/// The review of each cluster, by the cluster's name.
+pub(crate) type Reviews = Arc<BTreeMap<String, Review>>;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Review {
+    pub certificates: Vec<Notice>,
+    pub has_sticky_sessions: bool,
+    /// The retention and what uses each snapshot. Only read if `release.keep_snapshots` is set.
+    pub snapshots: Option<(SnapshotRetention, Result<SnapshotUses, SnapshotUsesError>)>,
+}
+
+#[derive(Default)]
+struct Reviewer {
+    review: Review,
+    refreshed_at: Option<Timestamp>,
+    certificates: CertificateWatch,
+    snapshots_read: Option<SnapshotReading>,
+}
+
+/// When the snapshots were read, and the state of the release at that time.
+#[derive(Clone, Copy)]
+struct SnapshotReading {
+    at: Timestamp,
+    release: Option<u32>,
+    releasing: Option<u32>,
+}
+
+impl SnapshotReading {
+    fn is_current_at(self, now: Self) -> bool {
+        elapsed(self.at, now.at) < SNAPSHOT_INTERVAL
+            && self.release == now.release
+            && self.releasing == now.releasing
+    }
+}
+
+/// Follows a control loop on the current runtime, until it ends. Without the settings, it leaves
+/// out the snapshots.
+pub(crate) fn start_reviews(
+    client: Arc<Client>,
+    settings: Option<SharedSettings>,
+    mut states: watch::Receiver<Arc<AppState>>,
+) -> watch::Receiver<Reviews> {
+    let (publisher, reviews) = watch::channel(Reviews::default());
+    tokio::spawn(async move {
+        let mut reviewers = BTreeMap::<String, Reviewer>::new();
+        while states.changed().await.is_ok() {
+            let state = Arc::clone(&states.borrow_and_update());
+            for cluster in &state.clusters {
+                let name = &cluster.spec.name;
+                let reviewer = reviewers.entry(name.clone()).or_default();
+                let was_updated = reviewer.follow(cluster, &client, settings.as_ref()).await;
+                if was_updated {
+                    publish_if_changed(&publisher, name, &reviewer.review);
+                }
+            }
+        }
+    });
+    reviews
+}
+
+fn publish_if_changed(publisher: &watch::Sender<Reviews>, cluster: &str, review: &Review) {
+    if publisher.borrow().get(cluster) == Some(review) {
+        return;
+    }
+    publisher.send_modify(|reviews| {
+        Arc::make_mut(reviews).insert(cluster.to_owned(), review.clone());
+    });
+}
+
+impl Reviewer {
+    /// Updates the review once per refresh of the cluster, and returns true if it did.
+    async fn follow(
+        &mut self,
+        cluster: &ClusterState,
+        client: &Client,
+        settings: Option<&SharedSettings>,
+    ) -> bool {
+        let Some(observation) = cluster.observation.as_deref() else { return false };
+        if self.refreshed_at == Some(observation.at) {
+            return false;
+        }
+        self.refreshed_at = Some(observation.at);
+
+        self.review.has_sticky_sessions = has_sticky_sessions(client, observation);
+        self.review.certificates = self.certificates.check(client, observation).await;
+        let retention = settings.map(|settings| settings.of(&cluster.spec.name).snapshots);
+        match retention {
+            Some(retention) if retention.keep.is_some() => {
+                self.read_snapshots(retention, client, observation).await;
+            }
+            _ => self.review.snapshots = None,
+        }
+        true
+    }
+
+    async fn read_snapshots(
+        &mut self,
+        retention: SnapshotRetention,
+        client: &Client,
+        observation: &Observation,
+    ) {
+        let reading = SnapshotReading {
+            at: observation.at,
+            release: observation.release.as_ref().map(|release| release.number),
+            releasing: observation.releasing,
+        };
+        let is_current = self.snapshots_read.is_some_and(|last| last.is_current_at(reading));
+
+        let uses = if is_current && let Some((_, known_uses)) = self.review.snapshots.take() {
+            known_uses
+        } else {
+            self.snapshots_read = Some(reading);
+            read_snapshot_uses(client).await
+        };
+        self.review.snapshots = Some((retention, uses));
+    }
+}

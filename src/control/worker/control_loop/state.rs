@@ -1,0 +1,510 @@
+//! The state that the control loop publishes: everything that a screen shows. Large parts are
+//! shared, so that publishing does not copy them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::account::AccountOverview;
+use super::command::WaitingChange;
+use super::event::{Event, Topic};
+use super::outage::Retry;
+use crate::compat::scaling as released;
+use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
+use crate::control::observe::Samples;
+use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
+use crate::control::worker::controller::evaluation::{Decided, Evaluation};
+use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
+use crate::model::cluster::{
+    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Motive, Observation,
+    Problem, ScalingRecord, Series, Unit,
+};
+use crate::model::findings::{
+    CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
+    describe_missing_errors,
+};
+use crate::model::policy::{
+    Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
+};
+use crate::util::advice;
+use crate::util::text::clean;
+
+/// Everything that a screen shows.
+#[derive(Debug, Clone)]
+pub struct AppState {
+    /// The configured clusters, in the order of the configuration. Only empty if there is an
+    /// account.
+    pub clusters: Vec<ClusterState>,
+    /// The whole account, if it can be watched.
+    pub account: Option<Arc<AccountOverview>>,
+    /// The API requests of this process.
+    pub usage: Usage,
+    /// How far the server's clock is ahead of the local one, once that is known.
+    pub clock_offset: Option<SignedDuration>,
+    /// Whether the program was started with `--read-only`.
+    pub read_only: bool,
+    /// Whether the program was started with `--dry-run`.
+    pub dry_run: bool,
+    pub demo: bool,
+    /// Rises with each change.
+    pub generation: u64,
+}
+
+impl AppState {
+    /// Returns a cluster by its index. The account and its groups follow the configured ones.
+    pub(crate) fn cluster(&self, index: usize) -> &ClusterState {
+        if let Some(account) = &self.account
+            && let Some(place) = index.checked_sub(self.clusters.len())
+            && let Some(watched) = account.watched.get(place)
+        {
+            return watched;
+        }
+        &self.clusters[index]
+    }
+
+    /// Returns the index of the whole account.
+    pub(crate) fn account_index(&self) -> Option<usize> {
+        self.account.as_ref().map(|_| self.clusters.len())
+    }
+
+    /// Returns the reason why nothing may be changed, if there is one.
+    pub fn refusal(&self) -> Option<Refusal> {
+        Refusal::from_flags(self.read_only, self.dry_run)
+    }
+
+    /// Returns the reason why plans are not shown, if there is one. A dry run shows them.
+    pub fn plan_refusal(&self) -> Option<Refusal> {
+        self.refusal().filter(|refusal| *refusal != Refusal::DryRun)
+    }
+}
+
+/// Everything that a screen shows about one cluster.
+#[derive(Debug, Clone)]
+pub struct ClusterState {
+    pub spec: Arc<ClusterSpec>,
+    /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
+    /// planned or run.
+    pub group: Option<Arc<Group>>,
+    /// The scaling policy with the limits that apply now.
+    pub policy: Arc<Policy>,
+    /// Whether autoscaling is on.
+    pub auto: bool,
+    /// The result of the last refresh.
+    pub connection: ConnectionState,
+    /// The last successful refresh.
+    pub observation: Option<Arc<Observation>>,
+    pub history: Arc<PastMetrics>,
+    /// The decision of autoscaling, even if it is off.
+    pub decision: Option<Arc<Decision>>,
+    /// The running operation, or the last one.
+    pub operation: Option<Arc<OperationState>>,
+    /// A confirmed operation that waits until an unfinished one is completed. A reboot waits there,
+    /// too, but is not shown.
+    pub queued: Option<released::Operation>,
+    /// How many operations have succeeded (true) or failed (false), by the key of their kind.
+    pub operation_counts: BTreeMap<(&'static str, bool), u64>,
+    /// The events, oldest first.
+    pub events: Arc<Vec<Event>>,
+    /// The scaling records of all machines, the newest last.
+    pub log: Arc<Vec<ScalingRecord>>,
+    /// What the cluster costs this month. Only known for a cluster that someone looks at.
+    pub bill: Option<Bill>,
+    pub findings: Arc<Vec<Finding>>,
+    /// Details of the droplet that was inspected last.
+    pub detail: Option<Arc<DropletDetail>>,
+    /// The time of the next refresh, by the server's clock.
+    pub next_refresh: Option<Timestamp>,
+    /// All that the last refresh has worked out. A group that is only watched has none.
+    pub(crate) evaluation: Option<Evaluation>,
+    /// The topics of events by their ID, because the released [`Event`] cannot get a field.
+    pub(crate) topics: Arc<BTreeMap<u64, Topic>>,
+    /// The assessment of a watched group, which has no evaluation.
+    pub(crate) group_assessment: Option<Arc<Assessment>>,
+    /// The problems of a watched group that `findings` does not contain.
+    pub(crate) group_notices: Arc<Vec<Notice>>,
+    /// Why metrics that decisions depend on are missing.
+    pub(crate) metrics_outage: Option<Problem>,
+    /// The confirmed change that waits for its turn, unless that is a number of droplets.
+    pub(crate) waiting: Option<WaitingChange>,
+    /// The clone that this process is replacing. Its hold only shows at the next refresh.
+    pub(crate) being_replaced: Option<DropletId>,
+    /// The last change that has gained a warning while it waited, and so has not started.
+    pub(crate) unconfirmed: Option<Arc<WaitingChange>>,
+}
+
+impl ClusterState {
+    /// A cluster that has not been read yet.
+    pub(super) fn new(spec: Arc<ClusterSpec>, policy: Arc<Policy>, range: Duration) -> Self {
+        Self {
+            spec,
+            group: None,
+            policy,
+            auto: false,
+            connection: ConnectionState::Starting,
+            observation: None,
+            history: Arc::new(PastMetrics { range, ..PastMetrics::default() }),
+            decision: None,
+            operation: None,
+            queued: None,
+            operation_counts: BTreeMap::new(),
+            events: Arc::default(),
+            log: Arc::default(),
+            bill: None,
+            findings: Arc::default(),
+            detail: None,
+            next_refresh: None,
+            evaluation: None,
+            topics: Arc::default(),
+            group_assessment: None,
+            group_notices: Arc::default(),
+            being_replaced: None,
+            metrics_outage: None,
+            waiting: None,
+            unconfirmed: None,
+        }
+    }
+
+    /// Returns the operation of this process that is running.
+    pub fn running(&self) -> Option<&OperationState> {
+        self.operation.as_deref().filter(|operation| operation.outcome.is_none())
+    }
+
+    pub(super) fn set_queued(&mut self, operation: Option<Operation>) {
+        self.queued = operation.and_then(released::Operation::describing);
+    }
+
+    /// Returns the confirmed addition or removal that has not started.
+    pub(crate) fn waiting_resize(&self) -> Option<Change> {
+        let change = Change::from(self.queued.as_ref()?.change.clone());
+        matches!(change, Change::Up(_) | Change::Down(_)).then_some(change)
+    }
+
+    /// Returns the confirmed release whose snapshot is being taken.
+    pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
+        match &self.queued.as_ref()?.change {
+            released::Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the snapshot that is being taken for a confirmed release.
+    pub(crate) fn awaited_snapshot(&self) -> Option<&str> {
+        Some(&self.release_after_snapshot()?.snapshot)
+    }
+
+    /// Plans a change that a person may request now. Data from before the end of our last operation
+    /// may still show its lock.
+    pub(crate) fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
+        let Situation { observation, spec, policy } = self.situation()?;
+        let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
+        let options = PlanOptions { own: own_nonce, force: true };
+        Some(change.plan(observation, spec, policy, options))
+    }
+
+    /// Returns what comes next for a goal, once the cluster has been read.
+    pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
+        Some(next(goal, self.situation()?, &Attempts::WHILE_DRAINING))
+    }
+
+    /// Returns what autoscaling does next, or would if it were on.
+    pub(crate) fn outlook(&self) -> Option<Next> {
+        Some(outlook(self.decision.as_ref()?, self.situation()?))
+    }
+
+    /// Returns what [`Self::outlook`] adds to the decision.
+    pub(crate) fn remark(&self) -> Option<String> {
+        self.outlook()?.remark(self.situation()?)
+    }
+
+    pub(crate) fn situation(&self) -> Option<Situation<'_>> {
+        let is_only_watched = self.group.is_some();
+        if is_only_watched {
+            return None;
+        }
+        let observation = self.observation.as_ref()?;
+        Some(Situation { observation, spec: &self.spec, policy: &self.policy })
+    }
+
+    /// Returns the reason of a decision, with the droplets that are its cause.
+    pub(crate) fn why(&self, decision: &Decision) -> String {
+        self.explanation(decision).cause
+    }
+
+    pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
+        match &self.evaluation {
+            Some(evaluation) => {
+                LoadText { decision, ..evaluation.load_text() }.explain(self.observation.as_deref())
+            }
+            None => decision.explain(self.observation.as_deref()),
+        }
+    }
+
+    /// Stores an evaluation. The public fields share its parts, because a watched group and the programs
+    /// that use the library have those parts without an evaluation.
+    pub(super) fn set_evaluation(&mut self, evaluation: Evaluation) {
+        self.observation = Some(Arc::clone(&evaluation.observation));
+        self.policy = Arc::clone(&evaluation.policy);
+        self.decision = Some(Arc::clone(&evaluation.decision));
+        self.findings = Arc::clone(&evaluation.findings);
+        self.evaluation = Some(evaluation);
+    }
+
+    pub(crate) fn assessment(&self) -> Option<&Assessment> {
+        match &self.evaluation {
+            Some(evaluation) => Some(&evaluation.assessment),
+            None => self.group_assessment.as_deref(),
+        }
+    }
+
+    pub(crate) fn cause(&self) -> Option<&LikelyCause> {
+        self.evaluation.as_ref()?.cause()
+    }
+
+    pub(crate) fn ruler(&self) -> Option<&Ruler> {
+        let Evaluation { decision, diagnosis, assessment, ruler, .. } = self.evaluation.as_ref()?;
+        let evidence = self.evidence()?;
+        let capacity = assessment.capacity.as_ref();
+        ruler.get_or_init(|| Ruler::new(capacity, decision, diagnosis, evidence)).as_ref()
+    }
+
+    fn evidence(&self) -> Option<Evidence<'_>> {
+        let unanswered_shares = self.evaluation.as_ref().map(|it| it.unanswered_shares.samples());
+        Some(Evidence {
+            observation: self.observation.as_ref()?,
+            spec: &self.spec,
+            policy: &self.policy,
+            past: Past {
+                droplets: &self.history.droplets,
+                records: &self.log,
+                unanswered_shares: unanswered_shares.unwrap_or_default(),
+                ..Past::UNKNOWN
+            },
+            ignores_errors: self.evaluation.as_ref().is_some_and(|it| it.ignores_errors),
+        })
+    }
+
+    /// Works out the evaluation from the other fields, for a state that no controller has filled in.
+    pub fn assess(&mut self) {
+        let Some(evidence) = self.evidence() else {
+            self.evaluation = None;
+            self.group_assessment = None;
+            return;
+        };
+        let diagnosis = evidence.diagnose();
+        let stolen_percents = &BTreeMap::new();
+
+        if let (Some(observation), Some(decision), None) =
+            (&self.observation, &self.decision, &self.group)
+        {
+            let decided = Decided {
+                observation: Arc::clone(observation),
+                diagnosis,
+                decision: Arc::clone(decision),
+                findings: Arc::clone(&self.findings),
+                policy: Arc::clone(&self.policy),
+                spec: &self.spec,
+                past: evidence.past,
+                ignores_errors: evidence.ignores_errors,
+                stolen_percents,
+            };
+            self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
+        } else {
+            self.group_assessment =
+                Some(Arc::new(Assessment::new(&diagnosis, evidence, stolen_percents)));
+            self.evaluation = None;
+        }
+    }
+
+    /// Returns what is wrong. Certificates are read apart from the control loop.
+    pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
+        if let Some(evaluation) = &self.evaluation {
+            return evaluation.shown_problems(certificates, self.auto);
+        }
+        let notices = [&self.group_notices[..], certificates].concat();
+        ProblemList::without_evaluation(&self.findings, notices)
+    }
+
+    /// Says why the server errors of a group that is only watched are not known, if they are not.
+    pub(crate) fn describe_missing_errors(&self) -> Option<&'static str> {
+        describe_missing_errors(self.group.as_ref()?, self.observation.as_ref()?, &self.spec.timing)
+    }
+
+    /// Returns true if the load is below its target, and an addition would only be for its peaks.
+    pub(crate) fn only_lacks_reserve(&self) -> bool {
+        let Some(Evaluation { diagnosis, decision, .. }) = &self.evaluation else { return false };
+        diagnosis.motive(decision, None) == Motive::MoreReserve
+    }
+
+    /// Returns true if another machine should have added a droplet minutes ago.
+    pub(crate) fn is_scale_up_overdue(&self) -> bool {
+        let Some(evaluation) = &self.evaluation else { return false };
+        !self.auto && evaluation.problems.iter().any(|problem| problem.kind == NoticeKind::Overdue)
+    }
+
+    /// Describes a refusal, with the droplets that are its cause.
+    pub(crate) fn explain(&self, refusal: &Refusal) -> Advice {
+        if let Refusal::MassFailure(failure) = refusal
+            && self.cause().is_some_and(|cause| cause.explains_checks)
+        {
+            return failure.describe_count().into();
+        }
+        match &self.observation {
+            Some(observation) => refusal.explanation(observation),
+            None => refusal.message(),
+        }
+    }
+
+    /// Returns true while an operation of this process is running.
+    pub fn is_operating(&self) -> bool {
+        self.running().is_some()
+    }
+}
+
+/// The result of the last refresh.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ConnectionState {
+    /// The first refresh is still running.
+    Starting,
+    Live,
+    /// The last refresh failed, so older data is shown.
+    Failing {
+        /// The time of the first failed refresh in a row.
+        since: Timestamp,
+        /// The cause and what to do.
+        error: String,
+        kind: CloudErrorKind,
+        /// The time of the next refresh.
+        retry_at: Timestamp,
+    },
+}
+
+impl ConnectionState {
+    pub(super) fn failing(error: &CloudError, retry: &Retry, now: Timestamp) -> Self {
+        let retry_at = now.checked_add(retry.delay).unwrap_or(now);
+        Self::Failing {
+            since: retry.since,
+            error: clean(&error.explain()).into_owned(),
+            kind: error.kind.clone(),
+            retry_at,
+        }
+    }
+}
+
+/// Returns the flag that a suggested command needs to select this cluster, after a space.
+pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
+    let is_needed =
+        if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
+    if is_needed {
+        format!(" {}", advice::option("cluster", &cluster.spec.name))
+    } else {
+        String::new()
+    }
+}
+
+/// The past values of a cluster's metrics, for charts.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct PastMetrics {
+    /// Each metric of the load balancer, and the means over all droplets.
+    pub cluster: BTreeMap<Metric, Series>,
+    /// Each metric of each droplet.
+    pub droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
+    /// The number of serving droplets.
+    pub serving: Series,
+    /// The period that the series cover.
+    pub range: Duration,
+}
+
+impl PastMetrics {
+    pub(super) fn new(samples: &Samples, range: Duration) -> Self {
+        Self {
+            cluster: samples.cluster_series(),
+            droplets: samples.droplets().clone(),
+            serving: samples.serving_counts().clone(),
+            range,
+        }
+    }
+}
+
+/// More about one droplet.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DropletDetail {
+    pub droplet: DropletId,
+    /// The droplet's last actions, newest first.
+    pub actions: Vec<DropletAction>,
+    /// The time at which the actions were fetched, if they ever were.
+    pub actions_at: Option<Timestamp>,
+    /// Series that are not among the metrics of the cluster.
+    pub series: Vec<DetailSeries>,
+    /// Errors of the last fetch. Older data is kept.
+    pub problems: Vec<String>,
+}
+
+impl DropletDetail {
+    /// Details that were not fetched yet.
+    pub fn empty(droplet: DropletId) -> Self {
+        Self {
+            droplet,
+            actions: Vec::new(),
+            actions_at: None,
+            series: Vec::new(),
+            problems: Vec::new(),
+        }
+    }
+
+    pub fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
+        self.series
+            .iter()
+            .filter(move |group| group.quantity == quantity)
+            .flat_map(|group| &group.all)
+    }
+
+    /// Returns the file systems whose size and free space are known.
+    pub fn file_systems(&self) -> Vec<FileSystem> {
+        self.series_of(Quantity::DiskSize).filter_map(|sizes| self.file_system(sizes)).collect()
+    }
+
+    fn file_system(&self, sizes: &LabelledSeries) -> Option<FileSystem> {
+        let free_space =
+            self.series_of(Quantity::FreeDisk).find(|series| series.labels == sizes.labels)?;
+        let free = free_space.samples.last()?.value;
+        let size = sizes.samples.last()?.value;
+        let path = sizes.labels.get("mountpoint").cloned().unwrap_or_default();
+        Some(FileSystem { path, used: size - free, size })
+    }
+}
+
+/// A quantity that is only fetched with the details of a droplet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quantity {
+    /// The free space of each file system.
+    FreeDisk,
+    /// The size of each file system.
+    DiskSize,
+    /// Kinds of memory.
+    Memory,
+    /// Inbound traffic, public and private.
+    Inbound,
+}
+
+/// A file system and its last known values, in GB.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FileSystem {
+    /// The directory where it is mounted.
+    pub path: String,
+    pub used: f64,
+    /// The total space.
+    pub size: f64,
+}
+
+/// Series of the same quantity.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DetailSeries {
+    pub quantity: Quantity,
+    pub unit: Unit,
+    /// The period that the series cover.
+    pub range: Duration,
+    /// The series, with labels that distinguish them.
+    pub all: Vec<LabelledSeries>,
+}

@@ -1,0 +1,515 @@
+//! Reads one cluster, decides what to do, and does it, for the control loop and for the driver.
+//!
+//! - A refresh ends in an `evaluation`, which also notices a scale-up that is `overdue`.
+//! - `runner` runs an operation, and `drains` runs the drain command beside it.
+//! - `presence` and `learned_limit` write the tags that need no lock. `upkeep` backs off if that fails.
+//! - `upgrade` adopts the clones of version `2f7c62e`.
+
+mod drains;
+pub mod evaluation;
+mod learned_limit;
+mod overdue;
+pub mod presence;
+pub mod runner;
+mod upgrade;
+mod upkeep;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use tokio::sync::watch;
+
+use self::drains::Drains;
+use self::evaluation::{Decided, Evaluation};
+use self::learned_limit::LimitWriter;
+use self::presence::{Autoscaling, announce};
+use self::runner::OperationRunner;
+use self::upgrade::{Upgrade, adopt_former_clones};
+use crate::control::journal::{Journal, JournalWriter};
+use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
+use crate::control::scaling::{
+    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
+};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
+use crate::io::hook::{Hooks, SharedSettings};
+use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
+use crate::model::findings::{CauseHistory, findings, other_limits};
+use crate::model::policy::{
+    Assessment, Decision, ForecastMode, LoadDiagnosis, Past, Policy, Reason, Refusal,
+    ScalingAction, ScalingMode, decide_after, diagnose,
+};
+
+/// How often the whole account is searched for unused tags.
+const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
+
+type SaveCache = Arc<dyn Fn(CachedMetrics) + Send + Sync>;
+
+pub(crate) struct ClusterController {
+    pub(super) spec: Arc<ClusterSpec>,
+    /// The configured policy.
+    pub(super) policy: Arc<Policy>,
+    pub(super) cloud: Arc<dyn DynCloud>,
+    pub(super) observer: ClusterObserver,
+    pub(super) drains: Drains,
+    /// What the fast path has measured, for the next evaluation.
+    pub(super) live: Option<LiveLoad>,
+    /// The cluster as a driver has last read it.
+    pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
+    /// A driver's messages that still matter after it has ended.
+    pub(super) remarks: Vec<String>,
+    pub(super) nonces: Nonces,
+    journal: Journal,
+    next_tag_search: Option<Timestamp>,
+    /// When the load balancer was last seen with an error.
+    errored_at: Option<Timestamp>,
+    causes: CauseHistory,
+    limit_writer: LimitWriter,
+    save_cache: Option<SaveCache>,
+    /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
+    must_upgrade: bool,
+}
+
+impl ClusterController {
+    /// Creates a controller whose history of metrics covers `range`.
+    pub fn new(
+        cloud: Arc<dyn DynCloud>,
+        hooks: Arc<dyn Hooks>,
+        settings: SharedSettings,
+        spec: Arc<ClusterSpec>,
+        policy: Arc<Policy>,
+        range: Duration,
+        nonces: Nonces,
+    ) -> Self {
+        let health_range = policy.replace_unhealthy_after.unwrap_or_default();
+        let selection = MetricSelection {
+            essential: policy.metrics().collect(),
+            shown: Vec::new(),
+            range,
+            health_range,
+            has_forecast: policy.forecast != ForecastMode::Off,
+        };
+        let observer =
+            ClusterObserver::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
+                .with_custom_metrics(&policy.own_metrics)
+                .with_release_policy(&policy.release)
+                .with_targets(!policy.targets.is_empty());
+        let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
+
+        let mut controller = Self {
+            spec,
+            policy,
+            cloud,
+            observer,
+            nonces,
+            journal,
+            drains: Drains::default(),
+            live: None,
+            remarks: Vec::new(),
+            observed: watch::Sender::new(None),
+            next_tag_search: None,
+            errored_at: None,
+            causes: CauseHistory::default(),
+            limit_writer: LimitWriter::default(),
+            save_cache: None,
+            must_upgrade: false,
+        };
+        controller.show(&[], range);
+        controller
+    }
+
+    /// Records operations and decisions.
+    #[must_use]
+    pub fn with_journal(self, journal_writer: Option<Arc<JournalWriter>>) -> Self {
+        let journal = Journal::new(&self.spec.name, self.cloud.clock().clone(), journal_writer);
+        Self { journal, ..self }
+    }
+
+    /// Shares recent writes with this handle, so that both see each other's changes.
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
+        Self { observer: self.observer.with_writes_of(cloud), ..self }
+    }
+
+    /// Lets evaluations go on without slow health checks.
+    pub(super) fn with_checks_beside_refresh(self) -> Self {
+        Self { observer: self.observer.with_checks_beside_refresh(), ..self }
+    }
+
+    /// Starts with the metrics of an earlier command, and gives the current ones to `save` after
+    /// each evaluation.
+    #[must_use]
+    pub(crate) fn with_cache(self, cache: CachedMetrics, save: SaveCache) -> Self {
+        Self { observer: self.observer.with_cache(cache), save_cache: Some(save), ..self }
+    }
+
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives
+    /// advice.
+    #[must_use]
+    pub fn with_upgrade(self, is_allowed: bool) -> Self {
+        Self { must_upgrade: is_allowed && self.policy.mode != ScalingMode::Advise, ..self }
+    }
+
+    /// Sets the metrics to read in addition to those of the policy, and the period that their
+    /// history covers.
+    pub fn show(&mut self, metrics: &[Metric], range: Duration) {
+        let essential: Vec<Metric> = self.policy.metrics().collect();
+        let others = metrics.iter().filter(|metric| !essential.contains(metric));
+        self.observer.set_shown(others.copied().collect());
+        self.observer.set_range(range);
+    }
+
+    /// Returns a receiver for what drivers read, which works while one borrows the controller.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Observation>>> {
+        self.observed.subscribe()
+    }
+
+    pub(crate) fn take_remarks(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.remarks)
+    }
+
+    /// Looks up the ids of load balancer and snapshot again in the next evaluation.
+    pub fn clear_name_cache(&mut self) {
+        self.observer.clear_name_cache();
+    }
+
+    /// Returns the history of the metrics and the period that it covers.
+    pub fn history(&self) -> (&Samples, Duration) {
+        (self.observer.samples(), self.observer.range())
+    }
+
+    /// Reads the cluster and decides. Changes nothing but the tags of clones that
+    /// [`Self::with_upgrade`] adopts.
+    pub fn evaluate(&mut self) -> BoxFuture<'_, Result<Evaluation, CloudError>> {
+        Box::pin(async move {
+            let mut observation = self.observe().await?;
+            if let Some(save) = &self.save_cache {
+                save(self.observer.to_cache(&observation));
+            }
+            observation.live = self.live.take();
+
+            let policy = Arc::new(self.policy.in_force(&observation));
+            let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
+            self.limit_writer.compare(&diagnosis, &observation, &self.spec);
+
+            let mut findings = findings(&observation, &self.spec, &policy);
+            findings.extend(other_limits(&observation, &self.policy));
+
+            let mut causes = std::mem::take(&mut self.causes);
+            let decided = Decided {
+                observation: Arc::new(observation),
+                diagnosis,
+                decision: Arc::new(decision),
+                findings: Arc::new(findings),
+                policy,
+                spec: &self.spec,
+                past: self.past(),
+                ignores_errors: self.ignores_errors(),
+                stolen_percents: &self.observer.samples().stolen_percents,
+            };
+            let evaluation = Evaluation::new(decided, &mut causes);
+            self.causes = causes;
+
+            let harm = evaluation.assessment.harm;
+            if harm.is_some_and(|it| it.error_percent().is_some()) && evaluation.needs_suspects() {
+                self.observer.note_errors(evaluation.observation.at);
+            }
+            Ok(evaluation)
+        })
+    }
+
+    /// Like [`Self::evaluate`], with all metrics of the assessment, for a command that reports it.
+    pub(crate) async fn examine(&mut self) -> Result<Evaluation, CloudError> {
+        if self.spec.has_load_balancer() {
+            for metric in Assessment::METRICS {
+                self.observer.add_shown(metric);
+            }
+        }
+        let first = self.evaluate().await?;
+        let has_all = Assessment::METRICS_OF_SUSPECTS.into_iter().all(|it| self.observer.reads(it));
+        if has_all || !first.assessment.needs_suspects() {
+            return Ok(first);
+        }
+
+        for metric in Assessment::METRICS_OF_SUSPECTS {
+            self.observer.add_shown(metric);
+        }
+        // These reads can only improve the cause, so their failure must not become a problem.
+        match self.evaluate().await {
+            Ok(second) if second.observation.problems.len() <= first.observation.problems.len() => {
+                Ok(second)
+            }
+            _ => Ok(first),
+        }
+    }
+
+    /// Makes a decision. If it depends on data that is not read yet, reads that and decides again.
+    async fn decide(
+        &mut self,
+        observation: &mut Observation,
+        policy: &Policy,
+    ) -> (LoadDiagnosis, Decision) {
+        let has_targets = !policy.targets.is_empty();
+        if has_targets {
+            Box::pin(self.observer.add_responses(observation)).await;
+        }
+        let mut diagnosis = self.diagnose(observation, policy);
+        let mut decision = decide_after(&diagnosis, observation, &self.spec, policy);
+
+        if !has_targets
+            && diagnosis.depends_on_responses(&decision)
+            && Box::pin(self.observer.add_responses(observation)).await
+        {
+            diagnosis = self.diagnose(observation, policy);
+            decision = decide_after(&diagnosis, observation, &self.spec, policy);
+        }
+
+        // The account's limit also counts the droplets outside the cluster.
+        let (room, _) = policy.room(observation, &self.spec);
+        if decision.wanted == ScalingAction::Up && room > 0 {
+            Box::pin(self.observer.count_other_droplets(observation)).await;
+            decision = decide_after(&diagnosis, observation, &self.spec, policy);
+        }
+        self.await_returning_traffic(&mut decision, observation);
+        self.require_sources(&mut decision, &diagnosis, observation, policy);
+        (diagnosis, decision)
+    }
+
+    /// Delays a scale-down after a load balancer error, as the samples still show idle droplets.
+    fn await_returning_traffic(&mut self, decision: &mut Decision, observation: &Observation) {
+        if observation.errored_balancer().is_some() {
+            self.errored_at = Some(observation.at);
+        }
+        let Some(errored_at) = self.errored_at else { return };
+
+        let remaining =
+            elapsed(observation.at, errored_at + self.spec.timing.longest_sample_delay());
+        if decision.action == ScalingAction::Down
+            && decision.reason.can_be_low_load()
+            && !remaining.is_zero()
+        {
+            decision.action = ScalingAction::NoChange;
+            decision.blocked_by.push(Refusal::Cooldown { remaining });
+        }
+    }
+
+    /// Refuses a removal while a source fails or may hide a stall, and delays it while one is unknown.
+    fn require_sources(
+        &self,
+        decision: &mut Decision,
+        diagnosis: &LoadDiagnosis,
+        observation: &Observation,
+        policy: &Policy,
+    ) {
+        let follows_limit = matches!(decision.reason, Reason::AboveMaximum { .. });
+        if decision.action != ScalingAction::Down || follows_limit {
+            return;
+        }
+        let failing = self.observer.failing_source(observation);
+        if let Some(problem) = failing.or(self.observer.suspected_stall(observation, policy)) {
+            decision.action = ScalingAction::NoChange;
+            decision.blocked_by.push(problem.into());
+        } else if let Some(problem) = self.observer.metrics_outage(observation) {
+            decision.hold_for_unknown_source(problem, diagnosis, observation, &self.spec, policy);
+        }
+    }
+
+    pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> LoadDiagnosis {
+        diagnose(observation, &self.spec, policy, self.past(), self.ignores_errors())
+    }
+
+    fn past(&self) -> Past<'_> {
+        let samples = self.observer.samples();
+        Past {
+            droplets: samples.droplets(),
+            records: self.observer.records(),
+            unanswered_shares: samples.unanswered_shares.samples(),
+            returns: &samples.returns,
+        }
+    }
+
+    fn ignores_errors(&self) -> bool {
+        self.observer.settings.of(&self.spec.name).ignores_errors
+    }
+
+    /// Reads the cluster, and again if the result shows that one reading is not enough.
+    async fn observe(&mut self) -> Result<Observation, CloudError> {
+        let mut observation = self.observer.observe().await?;
+
+        let has_adopted_clones = self.prepare(&observation).await;
+        if has_adopted_clones {
+            observation = self.observer.observe().await?;
+        }
+
+        if self.needs_cpu(&observation) {
+            let was_missing = self.observer.add_shown(Metric::Cpu);
+            if was_missing {
+                observation = self.observer.observe().await?;
+            }
+        }
+        Ok(observation)
+    }
+
+    /// Returns true if the policy's own metrics cannot tell overload from a wrong health check.
+    fn needs_cpu(&self, observation: &Observation) -> bool {
+        self.spec.has_load_balancer()
+            && observation.mass_failure().is_some()
+            && self.policy.processor_metrics().is_empty()
+    }
+
+    /// Adds the droplets outside the cluster to an evaluation, for an addition that a person
+    /// requests. They count for the account's limit.
+    pub(crate) async fn count_other_droplets(&mut self, evaluation: &Evaluation) -> Evaluation {
+        let mut observation = (*evaluation.observation).clone();
+        Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+        Evaluation { observation: Arc::new(observation), ..evaluation.clone() }
+    }
+
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without
+    /// metrics.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        let observation = self.observer.read_for_release().await?;
+        if self.prepare(&observation).await {
+            self.observer.read_for_release().await
+        } else {
+            Ok(observation)
+        }
+    }
+
+    /// Gives the journal the account, and adopts former clones. Returns true if that has changed
+    /// the cluster.
+    async fn prepare(&mut self, observation: &Observation) -> bool {
+        self.journal.set_account(observation.account_id.clone());
+        if !self.must_upgrade {
+            return false;
+        }
+
+        let cloud = self.observer.cloud().strict();
+        let upgrade =
+            adopt_former_clones(&cloud, &self.spec, observation, &self.journal, &self.nonces).await;
+        self.must_upgrade = upgrade == Upgrade::Delayed;
+        upgrade == Upgrade::Complete { has_adopted: true }
+    }
+
+    /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
+    pub async fn clean_up(&mut self, observation: &Observation) {
+        if observation.require_known_tags().is_err() || upkeep::must_wait(observation, &self.spec) {
+            return;
+        }
+
+        let mut tags = expired_tags(observation, &self.spec, &self.policy);
+        if self.next_tag_search.is_none_or(|next| observation.at >= next) {
+            tags.extend(self.find_unused_tags(observation.at).await);
+        }
+        if observation.releasing.is_some() {
+            // The base droplet may have lost the tag of the release a moment ago.
+            tags.retain(|tag| parse_releasing(&self.spec.clone_prefix, tag).is_none());
+        }
+        let unwritten = self.observer.unwritten.names();
+        tags.retain(|tag| !unwritten.contains(tag));
+        if tags.is_empty() {
+            return;
+        }
+
+        let result = delete_each_tag(&*self.cloud, &tags).await;
+        upkeep::record(result.as_ref().copied(), &self.observer.unwritten, observation, &self.spec);
+        match result {
+            Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
+            Err(error) => {
+                tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}");
+            }
+        }
+    }
+
+    /// Writes or erases the tag of the limit that the last evaluation has learned or dropped.
+    pub(super) async fn store_limit(&mut self) {
+        if self.policy.mode != ScalingMode::Advise {
+            self.limit_writer.write(&*self.cloud, &self.spec).await;
+        }
+    }
+
+    async fn find_unused_tags(&mut self, now: Timestamp) -> Vec<String> {
+        let spec = &self.spec;
+        let all_tags = match self.list_tags(now).await {
+            Ok(tags) => tags,
+            Err(error) => {
+                tracing::warn!(cluster = spec.name, "Cannot list the account's tags: {error}");
+                self.next_tag_search = now.checked_add(TAG_SEARCH_INTERVAL).ok();
+                return Vec::new();
+            }
+        };
+
+        let wait = if has_recent_unused_tags(&all_tags, spec) {
+            let until_expired = spec.timing.longest_operation().max(self.policy.scaling_interval);
+            until_expired.min(TAG_SEARCH_INTERVAL)
+        } else {
+            TAG_SEARCH_INTERVAL
+        };
+        self.next_tag_search = now.checked_add(wait).ok();
+
+        unused_tags(&all_tags, spec, &self.policy, now)
+    }
+
+    /// Lists the account's tags. The first search reuses a fresh list that has nothing to delete.
+    async fn list_tags(&self, now: Timestamp) -> Result<Vec<TagSummary>, CloudError> {
+        if self.next_tag_search.is_none()
+            && let Some(tags) = self.observer.fresh_tags(now)
+            && unused_tags(tags, &self.spec, &self.policy, now).is_empty()
+        {
+            return Ok(tags.to_vec());
+        }
+        self.cloud.tags().await
+    }
+
+    /// Returns a runner for an operation, so that this controller can keep refreshing.
+    pub(crate) fn runner(&self) -> OperationRunner {
+        OperationRunner {
+            cloud: Arc::clone(&self.cloud),
+            spec: Arc::clone(&self.spec),
+            policy: Arc::clone(&self.policy),
+            nonces: Arc::clone(&self.nonces),
+            observer: self.observer.fork(),
+            journal: self.journal.clone(),
+        }
+    }
+
+    /// Returns a future that tags the base droplet as needing `clone.prepare`, if the tag is
+    /// missing. That keeps machines without the hook from adding clones.
+    pub(super) fn demand_preparation(
+        &self,
+        observation: &Observation,
+    ) -> Option<impl Future<Output = ()> + use<>> {
+        let tag = self.observer.missing_preparation_tag()?.clone();
+        let base = observation.base?;
+        let cloud = Arc::clone(self.observer.cloud());
+        let cluster = self.spec.name.clone();
+
+        Some(async move {
+            if let Err(error) = cloud.add_tag(&tag, base).await {
+                tracing::debug!(
+                    cluster,
+                    "Cannot tell other machines about `clone.prepare`: {error}"
+                );
+            }
+        })
+    }
+
+    /// Tells other machines that this one scales the cluster, and deletes expired tags.
+    pub(crate) async fn start_round(
+        &mut self,
+        observation: &Observation,
+        autoscaling: Autoscaling,
+    ) {
+        if self.policy.mode == ScalingMode::Advise {
+            return;
+        }
+
+        let unwritten = &self.observer.unwritten;
+        announce(&*self.cloud, unwritten, &self.spec, &self.policy, observation, autoscaling).await;
+        if let Some(demand) = self.demand_preparation(observation) {
+            demand.await;
+        }
+        self.store_limit().await;
+        self.clean_up(observation).await;
+    }
+}

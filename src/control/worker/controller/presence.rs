@@ -1,0 +1,95 @@
+//! Tells other machines that this one scales a cluster.
+
+use std::time::Duration;
+
+use super::upkeep;
+use crate::control::observe::UnwrittenTags;
+use crate::control::scaling::{delete_each_tag, host_name};
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
+use crate::model::policy::Policy;
+
+/// A single run within this time of the last one writes no tag, as times are shown in minutes.
+const RUN_PRECISION: Duration = Duration::from_secs(60);
+
+/// What a machine announces about its autoscaling.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Autoscaling {
+    On,
+    /// Autoscaling decides once and exits, but a timer may run it again.
+    Once,
+    Off,
+}
+
+/// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before
+/// it. After an error, it is tried again with a growing delay.
+pub async fn announce(
+    cloud: &dyn DynCloud,
+    unwritten: &UnwrittenTags,
+    spec: &ClusterSpec,
+    policy: &Policy,
+    observation: &Observation,
+    autoscaling: Autoscaling,
+) {
+    if autoscaling != Autoscaling::Off && upkeep::must_wait(observation, spec) {
+        return;
+    }
+    match write(cloud, spec, policy, observation, autoscaling).await {
+        Ok(false) => {}
+        Ok(true) => upkeep::record(Ok(()), unwritten, observation, spec),
+        Err(error) => {
+            tracing::debug!(
+                cluster = spec.name,
+                "Cannot tell other machines whether this one scales: {error}"
+            );
+            upkeep::record(Err(&error), unwritten, observation, spec);
+        }
+    }
+}
+
+/// Writes this machine's presence tags. Returns false if they were up to date.
+async fn write(
+    cloud: &dyn DynCloud,
+    spec: &ClusterSpec,
+    policy: &Policy,
+    observation: &Observation,
+    autoscaling: Autoscaling,
+) -> Result<bool, CloudError> {
+    if observation.problems.iter().any(Problem::is_misconfiguration) {
+        return Ok(false);
+    }
+    let Some(base) = observation.base else { return Ok(false) };
+
+    let is_on = autoscaling != Autoscaling::Off;
+    let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
+    let earlier: Vec<&Presence> =
+        observation.presences.iter().filter(|presence| presence.host == current.host).collect();
+    let prefix = &spec.clone_prefix;
+
+    let mut outdated_runs: Vec<SingleRun> =
+        observation.single_runs(spec).filter(|run| run.host == current.host).collect();
+    // Write the run's tag first, or the presence would look like a service for a moment.
+    if autoscaling == Autoscaling::Once {
+        let is_recent =
+            |run: &SingleRun| run.at <= current.at && elapsed(run.at, current.at) < RUN_PRECISION;
+        if let Some(recent) = outdated_runs.iter().position(is_recent) {
+            outdated_runs.remove(recent);
+        } else {
+            let run = SingleRun { at: current.at, host: current.host.clone() };
+            cloud.add_tag(&run.tag(prefix), base).await?;
+        }
+    }
+    let mut outdated_tags: Vec<String> = outdated_runs.iter().map(|run| run.tag(prefix)).collect();
+
+    let is_announced = earlier.last().is_some_and(|latest| current.is_covered_by(latest));
+    if !is_announced {
+        cloud.add_tag(&current.tag(prefix), base).await?;
+        let replaced = earlier.into_iter().filter(|presence| **presence != current);
+        outdated_tags.extend(replaced.map(|presence| presence.tag(prefix)));
+    } else if upkeep::has_failed(observation, spec) {
+        // The last attempt may have written its tag, and failed to delete the earlier ones.
+        outdated_tags.extend(earlier.iter().rev().skip(1).map(|presence| presence.tag(prefix)));
+    }
+    delete_each_tag(cloud, &outdated_tags).await?;
+    Ok(!is_announced || !outdated_tags.is_empty())
+}

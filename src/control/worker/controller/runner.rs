@@ -1,0 +1,104 @@
+//! Runs operations, for the commands as well as for the terminal interface.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use crate::control::journal::Journal;
+use crate::control::observe::ClusterObserver;
+use crate::control::scaling::{
+    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, Steering,
+};
+use crate::io::cloud::{DynCloud, RecentRequests};
+use crate::model::cluster::{ClusterSpec, Droplet};
+use crate::model::policy::Policy;
+
+/// Why a confirmed change does not start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cancellation {
+    Exit,
+    Withdrawn,
+    Superseded,
+    /// The change's plan has gained a warning while it waited.
+    Unconfirmed,
+    /// The preceding operation or snapshot has failed.
+    Obstacle,
+    /// The task of the cluster has crashed.
+    Crash,
+    Reconfigured,
+}
+
+/// Runs the operations of one cluster, and records them in the journal.
+pub struct OperationRunner {
+    pub cloud: Arc<dyn DynCloud>,
+    pub spec: Arc<ClusterSpec>,
+    /// The configured policy.
+    pub policy: Arc<Policy>,
+    pub nonces: Nonces,
+    pub observer: ClusterObserver,
+    pub journal: Journal,
+}
+
+impl OperationRunner {
+    /// Another runner for the same cluster.
+    pub fn fork(&self) -> Self {
+        Self {
+            cloud: Arc::clone(&self.cloud),
+            spec: Arc::clone(&self.spec),
+            policy: Arc::clone(&self.policy),
+            nonces: Arc::clone(&self.nonces),
+            observer: self.observer.fork(),
+            journal: self.journal.clone(),
+        }
+    }
+
+    /// Records a confirmed change that will not start.
+    pub fn record_cancellation(
+        &self,
+        kind: &OperationKind,
+        droplet: Option<&Droplet>,
+        why: Cancellation,
+    ) {
+        let why = match why {
+            Cancellation::Exit => "dropscale exited",
+            Cancellation::Withdrawn => "it was withdrawn",
+            Cancellation::Superseded => "another change took its place",
+            Cancellation::Unconfirmed => "it has to be confirmed again",
+            Cancellation::Obstacle => "an earlier operation did not finish",
+            Cancellation::Crash => "an internal error has occurred",
+            Cancellation::Reconfigured => "the configuration has changed",
+        };
+        self.journal.cancelled(kind, droplet, &(self.nonces)(), why);
+    }
+
+    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
+    /// and any controller can finish it.
+    pub(crate) fn run(
+        self,
+        operation: Operation,
+        steering: Steering,
+        report: Reporter,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, OperationEnd> {
+        Box::pin(async move {
+            let recent = RecentRequests::default();
+            let cloud = self.cloud.with_log(&recent);
+            let observer = self.observer.with_cloud(Arc::clone(&cloud));
+            let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
+                .with_steering(steering)
+                .recording_output(self.journal.output_recorder());
+            let report = self.journal.record_operation(&operation, recent, report);
+
+            let mut running = scaler.run(observer, operation, report);
+            tokio::select! {
+                biased;
+                end = &mut running => end,
+                () = stop.cancelled() => {
+                    scaler.stop();
+                    running.await
+                }
+            }
+        })
+    }
+}

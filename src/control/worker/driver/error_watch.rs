@@ -1,0 +1,49 @@
+//! Watches the server errors before and after a release, when no canary is being judged.
+
+use tokio::time::{Instant, sleep};
+
+use crate::control::worker::controller::ClusterController;
+use crate::model::cluster::{Observation, ReleaseFailure};
+use crate::model::release::{Aftermath, RejectingErrors, find_rise};
+
+/// A rise is measured against the samples of this many steps.
+const COMPARED_STEPS: u32 = 60;
+
+/// A whole sample has arrived this many steps after any moment, or never will.
+const AFTERMATH_STEPS: u32 = 3;
+
+impl ClusterController {
+    /// Resolves when server errors have clearly risen, which may be never.
+    pub(crate) async fn wait_for_errors(&self, observation: &Observation) -> ReleaseFailure {
+        let started_at = self.cloud.clock().now();
+        loop {
+            // Ignore read errors here, because the canary's check reports them.
+            if let Ok(samples) = self.observer.read_responses(observation, COMPARED_STEPS).await
+                && let Some(rise) = find_rise(&samples, started_at)
+            {
+                return rise;
+            }
+            sleep(self.spec.timing.poll).await;
+        }
+    }
+
+    /// Finds out whether the errors that rejected a version have ended with its rollback.
+    pub(crate) async fn read_aftermath(
+        &self,
+        errors: RejectingErrors,
+        observation: &Observation,
+    ) -> Aftermath {
+        let timing = &self.spec.timing;
+        let left_at = self.cloud.clock().now();
+        let deadline = Instant::now() + timing.metrics_step * AFTERMATH_STEPS;
+        loop {
+            let read = self.observer.read_responses(observation, AFTERMATH_STEPS).await;
+            let aftermath =
+                errors.aftermath(&read.unwrap_or_default(), left_at, timing.metrics_step);
+            if aftermath != Aftermath::Unknown || Instant::now() >= deadline {
+                return aftermath;
+            }
+            sleep(timing.poll / 2).await;
+        }
+    }
+}

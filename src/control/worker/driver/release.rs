@@ -1,0 +1,172 @@
+//! A release from its start to its end, for a caller that waits for it. The service makes the same
+//! steps between scaling.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use super::{Driver, DriverError};
+use crate::control::next::{BlockReason, Goal};
+use crate::control::observe::read_snapshot_uses;
+use crate::control::scaling::{ConfirmedRelease, Outcome, Reporter};
+use crate::control::worker::controller::ClusterController;
+use crate::io::cloud::CloudError;
+use crate::model::cluster::{Metric, Observation};
+use crate::model::policy::Refusal;
+use crate::model::release::{Deployment, ReleaseStart, Rollout, UnneededSnapshot, differences};
+
+/// How many old droplets the load of a new droplet is compared with.
+const COMPARED_DROPLETS: usize = 4;
+
+/// Why a caller did not get the version that it asked for.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ReleaseError {
+    /// The release was not started.
+    Refused(Refusal),
+    /// The release has ended with another version, or another release has replaced it.
+    NotInUse,
+    /// The release could not continue, for this reason.
+    Blocked(String),
+    /// The token is not accepted.
+    Unauthorized(CloudError),
+    Stopped,
+}
+
+impl From<DriverError> for ReleaseError {
+    fn from(error: DriverError) -> Self {
+        match error {
+            DriverError::Blocked(reason) => match *reason {
+                BlockReason::Refused(_, refusal) => Self::Refused(refusal),
+                other => Self::Blocked(other.to_string()),
+            },
+            DriverError::GaveUp(why) => Self::Blocked(why),
+            DriverError::StepFailed(outcome) => Self::Blocked(outcome.text().to_owned()),
+            DriverError::Unauthorized(error) => Self::Unauthorized(error),
+            DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => {
+                Self::Stopped
+            }
+        }
+    }
+}
+
+/// The end of a release for its caller.
+#[derive(Debug)]
+pub struct ReleaseEnd {
+    /// Whether users get the version that was asked for.
+    pub result: Result<(), ReleaseError>,
+    /// The cluster as it was last known.
+    pub observation: Option<Observation>,
+}
+
+impl ClusterController {
+    /// Chooses the snapshots that a release may delete. If the account cannot be read, none.
+    pub async fn plan_deletions(
+        &mut self,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> ConfirmedRelease {
+        let retention = self.observer.settings.of(&self.spec.name).snapshots;
+        let policy = self.policy.in_force(observation);
+        let uses = read_snapshot_uses(&*self.cloud).await.unwrap_or_default();
+        let deleted =
+            uses.deletable_after(deployment, observation, (&self.spec, &policy), &retention);
+        ConfirmedRelease {
+            deployment: deployment.clone(),
+            approved_snapshots: UnneededSnapshot::proofs(&deleted),
+        }
+    }
+
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is
+    /// cancelled. `say` gets what happens.
+    pub async fn release(
+        &mut self,
+        confirmed: &ConfirmedRelease,
+        say: &(dyn Fn(&str) + Sync),
+        report: Reporter,
+        stop: CancellationToken,
+    ) -> ReleaseEnd {
+        let mut driver = Driver::new(self, say, report, stop);
+        let result = driver.release(confirmed).await;
+        ReleaseEnd { result, observation: driver.observation.map(Arc::unwrap_or_clone) }
+    }
+}
+
+impl Driver<'_> {
+    async fn release(&mut self, confirmed: &ConfirmedRelease) -> Result<(), ReleaseError> {
+        let deployment = &confirmed.deployment;
+        self.start_release(confirmed).await?;
+
+        let (end, _steps) = self.pursue(&Goal::Release(Some(deployment.clone()))).await;
+        end?;
+
+        match &self.observation {
+            Some(observation) if deployment.is_fulfilled(observation, &self.controller.spec) => {
+                Ok(())
+            }
+            _ => Err(ReleaseError::NotInUse),
+        }
+    }
+
+    async fn start_release(&mut self, confirmed: &ConfirmedRelease) -> Result<(), ReleaseError> {
+        let (end, mut attempts) = self.pursue(&Goal::Deploy(confirmed.clone())).await;
+        let outcome = attempts.pop().and_then(|attempt| attempt.outcome);
+
+        let has_started = outcome.as_ref().is_some_and(Outcome::is_done);
+        let may_have_started =
+            matches!(end, Err(DriverError::Interrupted | DriverError::Abandoned));
+        if has_started || may_have_started {
+            self.assume_started(&confirmed.deployment);
+        }
+        end?;
+
+        if let Some(Outcome::Failed(text)) = outcome {
+            // The caller reports what the failure has left behind.
+            self.read_droplets().await?;
+            return Err(match self.denial() {
+                Some(error) => ReleaseError::Unauthorized(error),
+                None => ReleaseError::Blocked(text),
+            });
+        }
+        Ok(())
+    }
+
+    /// Updates the stored observation as if the release had started, because even an interrupted
+    /// start may have taken effect.
+    fn assume_started(&mut self, deployment: &Deployment) {
+        let ClusterController { spec, policy, .. } = &*self.controller;
+        if let Some(seen) = &self.observation
+            && let Ok(ReleaseStart::Write(after)) =
+                deployment.check(seen, spec, &policy.in_force(seen))
+        {
+            // A late response from before the start would say that the release has ended.
+            self.note_release(&after);
+            self.observation = Some(after.into());
+        }
+    }
+
+    /// Reports the metrics in which the canary is clearly worse than the old droplets.
+    pub(super) async fn compare_versions(&mut self, observation: &Observation) {
+        let old_members = observation
+            .serving()
+            .filter(|member| member.replaces.is_none())
+            .take(COMPARED_DROPLETS);
+        let compared = Observation {
+            members: old_members.chain(observation.replacements()).cloned().collect(),
+            ..observation.clone()
+        };
+
+        let ClusterController { spec, policy, .. } = &*self.controller;
+        let rollout = Rollout::running(observation, spec, policy);
+        let is_load_similar = rollout.is_none_or(|rollout| rollout.is_load_similar());
+
+        let metrics = vec![Metric::Cpu, Metric::Load, Metric::Memory];
+        let measured = Box::pin(self.controller.observer.measure_once(compared, metrics)).await;
+        match measured.map(|observation| differences(&observation, is_load_similar)) {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => self.remark(&format!("The new version differs: {}", found.join(", "))),
+            Err(error) => {
+                self.remark(&format!("Cannot compare the load of both versions: {error}"));
+            }
+        }
+    }
+}
