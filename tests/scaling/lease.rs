@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::Lock;
-use dropscale::scaling::{Change, Outcome, Selection};
+use dropscale::scaling::{Change, OperationState, Outcome, Selection};
 use dropscale::simulator::{ApiFault, Call, SimulatedCloud, TokioClock, World};
 use jiff::{SignedDuration, Timestamp};
 
@@ -108,6 +108,11 @@ async fn an_operation_that_cannot_renew_its_lock_ends_before_others_can_start() 
     bench.check_settled("a claim that ran out");
 }
 
+fn is_locked_out(operation: &OperationState) -> bool {
+    let Some(Outcome::Refused(text)) = &operation.outcome else { return false };
+    text.contains("another operation is running")
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_killed_controller_blocks_others_until_its_lock_expires() {
     let bench = slow(5);
@@ -115,13 +120,10 @@ async fn a_killed_controller_blocks_others_until_its_lock_expires() {
     let died = tokio::time::timeout(Lock::LEASE * 2, bench.down()).await;
     assert!(died.is_err());
     let refused = bench.up().await;
-    assert!(matches!(refused.outcome, Some(Outcome::Refused(_))), "{refused:#?}");
+    assert!(is_locked_out(&refused), "{refused:#?}");
     tokio::time::sleep(Lock::LEASE + Duration::from_secs(1)).await;
     let up = bench.up().await;
-    assert!(
-        !matches!(&up.outcome, Some(Outcome::Refused(text)) if text.contains("under way")),
-        "{up:#?}"
-    );
+    assert!(!is_locked_out(&up), "{up:#?}");
 }
 
 /// A local clock that is changed.

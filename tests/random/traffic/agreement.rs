@@ -352,7 +352,7 @@ fn what_autoscaling_would_do_is_no_event() {
     let end = moments(&day, true).0.pop().unwrap();
 
     assert!(end.0.clusters[0].events.iter().any(|event| event.text().contains("would scale down")));
-    end.screen("e").expect_absent("no change: the minimum");
+    end.screen("e").expect_absent("would scale down");
 }
 
 #[test]

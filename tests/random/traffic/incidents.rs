@@ -206,7 +206,7 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
 fn a_crash_that_fills_the_processors_is_no_overload() {
     let outcome = notified(&site(40).with(soon(Kind::Crash)).with(soon(Kind::Backup)));
     assert!(outcome.says("dropscale logs") && !outcome.says("verloaded"));
-    assert!(!outcome.says("Raise it"));
+    assert!(!outcome.says("dropscale limits --max"));
 }
 
 #[test]

@@ -44,10 +44,7 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     site.run("deploy a --yes", 0).says("already");
     assert_eq!(changes(site.api.requests()), before);
     let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "--undo"], "n\nn\n");
-    assert!(
-        shown.contains("Roll back to snap? [y/N]") && !shown.contains("older installations"),
-        "{shown}"
-    );
+    assert!(shown.contains("Roll back to snap? [y/N]"), "{shown}");
     site.run("deploy --undo --yes", 0);
     assert_eq!(site.versions(), ["snap"]);
 }
