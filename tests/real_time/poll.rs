@@ -6,18 +6,13 @@ use std::time::{Duration, Instant};
 /// than anything takes on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Lets a loop wait before it checks its condition again. A loop that spins would take the
-/// processor from what it waits for.
-pub fn pause() {
-    std::thread::sleep(Duration::from_millis(5));
-}
-
 /// Waits until a condition holds, and fails after [`PATIENCE`].
 #[track_caller]
 pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition() {
         assert!(Instant::now() < deadline, "no {what}");
-        pause();
+        // A loop that spins would take the processor from what it waits for.
+        std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -249,9 +249,7 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let mut command = program(home.path(), &api.url, &arguments);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
-    while !(api.droplets().len() == 3 && is_polled()) {
-        poll::pause();
-    }
+    poll::until("poll of the new clone", || api.droplets().len() == 3 && is_polled());
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
     let output = child.wait_with_output().unwrap();
     let err = String::from_utf8(output.stderr).unwrap();

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::{program, quick_config, terminate};
 use crate::jobs;
+use crate::poll::PATIENCE;
 use crate::simulated_api::{Api, SKIPPED_TIME};
 
 /// A running command.
@@ -147,7 +148,7 @@ fn terminate_after_deletion(mut command: Command, api: &Api) -> (i32, Value) {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut running =
         Waiting { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
-    is_releasing.recv().unwrap();
+    is_releasing.recv_timeout(PATIENCE).unwrap();
     terminate(&running.child);
     running.expect("Stopping");
     drop(resume);

@@ -59,10 +59,10 @@ fn nohup_protects_an_operation() {
         cloud.requests().iter().filter(|request| request.starts_with("GET /v2/droplets/")).count()
     };
     let wait_for_polls = |child: &mut Child, count: usize| {
-        while polls() < count {
+        poll::until("further poll", || {
             assert_eq!(child.try_wait().unwrap(), None);
-            poll::pause();
-        }
+            polls() >= count
+        });
     };
     wait_for_polls(&mut child, 1);
     kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
@@ -99,9 +99,7 @@ fn a_terminated_operation_releases_its_lock_and_keeps_its_tags() {
     // The lock is kept until the program has seen the new droplet.
     let is_polled =
         || cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")));
-    while !(cloud.droplets().len() == 3 && is_polled()) {
-        poll::pause();
-    }
+    poll::until("poll of the new clone", || cloud.droplets().len() == 3 && is_polled());
     terminate(&child);
     let mut out = String::new();
     child.stdout.take().unwrap().read_to_string(&mut out).unwrap();
@@ -185,10 +183,10 @@ fn closing_the_terminal_stops_an_operation_and_releases_its_lock() {
         cloud.droplets().len() == 3
             && cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")))
     };
-    while !is_waiting() {
+    poll::until("wait for the new clone", || {
         assert_eq!(child.try_wait().unwrap(), None);
-        poll::pause();
-    }
+        is_waiting()
+    });
     kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
     assert_eq!(cloud.tags("base", "dropscale:claim:"), [""; 0]);

@@ -4,12 +4,11 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
 
 use dropscale::simulator::{ApiError, ApiFault};
 use rustix::process::Signal;
 
-use super::{PATIENCE, Service, cluster};
+use super::{Service, cluster};
 use crate::simulated_api::Api;
 use crate::{launcher, poll};
 
@@ -85,10 +84,6 @@ fn a_new_hook_reaches_the_control_loop_that_is_running() {
     let with_hook = "tag = 'web'\nclone.prepare = 'true'";
     fs::write(&path, fs::read_to_string(&path).unwrap().replace("tag = 'web'", with_hook)).unwrap();
 
-    let deadline = Instant::now() + PATIENCE;
-    while api.tags("base", "dropscale:prepare:").is_empty() {
-        assert!(Instant::now() < deadline, "the base droplet does not demand the hook");
-        poll::pause();
-    }
+    poll::until("demand for the hook", || !api.tags("base", "dropscale:prepare:").is_empty());
     service.stop();
 }

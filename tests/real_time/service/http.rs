@@ -38,9 +38,7 @@ fn trusted() -> String {
 fn start(api: &Api) -> (Service, String) {
     let mut service = Service::start(api, &cluster("web", "web"), &["--listen", "127.0.0.1:0"]);
     let address = service.address();
-    while get(&address, "/healthz", "").0 != 200 {
-        poll::pause();
-    }
+    poll::until("healthy service", || get(&address, "/healthz", "").0 == 200);
     (service, address)
 }
 
@@ -254,9 +252,7 @@ fn idle_connections_block_neither_monitoring_nor_a_client_that_scales() {
         let address = address.clone();
         std::thread::spawn(move || get(&address, "/?op=up", &trusted()).1)
     };
-    while api.droplets().len() < 3 {
-        poll::pause();
-    }
+    poll::until("new clone", || api.droplets().len() >= 3);
     let mut idle: Vec<TcpStream> =
         (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
     for client in idle.iter_mut().step_by(2) {

@@ -86,8 +86,9 @@ impl Service {
 
     /// Waits for a log line with this text, and returns it.
     fn wait_for(&mut self, text: &str) -> Value {
+        let deadline = Instant::now() + PATIENCE;
         loop {
-            let line = self.log.recv_timeout(PATIENCE);
+            let line = self.log.recv_timeout(deadline.saturating_duration_since(Instant::now()));
             let line =
                 line.unwrap_or_else(|_| panic!("no line with {text:?} after {:#?}", self.seen));
             assert!(!line.contains(TOKEN) && !line.contains("/hook-secret"), "{line}");
@@ -101,7 +102,9 @@ impl Service {
 
     /// Returns the first document that satisfies a condition.
     fn wait_for_document(&self, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        let deadline = Instant::now() + PATIENCE;
         loop {
+            assert!(Instant::now() < deadline, "no such document");
             let document =
                 serde_json::from_str(&self.documents.recv_timeout(PATIENCE).unwrap()).unwrap();
             if is_wanted(&document) {
@@ -113,7 +116,9 @@ impl Service {
     /// Waits until systemd is sent this message.
     fn wait_for_systemd(&self, message: &str) {
         let mut buffer = [0; 256];
+        let deadline = Instant::now() + PATIENCE;
         loop {
+            assert!(Instant::now() < deadline, "systemd was not sent {message:?}");
             // A signal ends a wait that has a timeout, and the programs of other tests send one
             // when they exit.
             let length = retry_on_intr(|| rustix::io::read(&self.systemd, &mut buffer)).unwrap();
@@ -247,9 +252,7 @@ fn the_log_file_can_be_renamed() {
     let mut service =
         Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
     let wait_for = |text: &str| {
-        while !fs::read_to_string(&file).unwrap_or_default().contains(text) {
-            poll::pause();
-        }
+        poll::until(text, || fs::read_to_string(&file).unwrap_or_default().contains(text));
     };
     wait_for(" INFO  Started dropscale ");
     fs::rename(&file, renamed).unwrap();
@@ -306,9 +309,7 @@ fn systemd_gets_the_state_and_can_reload_the_configuration() {
     service.signal(Signal::HUP);
     service.wait_for("Reloaded the configuration");
     assert_eq!(service.wait_for("no droplet has the tag \"new\"")["cluster"], "new");
-    while api.droplets().len() < 2 {
-        poll::pause();
-    }
+    poll::until("new clone", || api.droplets().len() >= 2);
     service.stop();
 }
 
@@ -323,9 +324,7 @@ fn a_changed_configuration_applies_by_itself() {
     fs::write(&path, changed).unwrap();
     service.wait_for("Reload or restart dropscale to use the new clusters.web.tag");
     service.wait_for("The changed configuration applies now");
-    while api.droplets().len() < 2 {
-        poll::pause();
-    }
+    poll::until("new clone", || api.droplets().len() >= 2);
     service.stop();
 }
 
@@ -350,9 +349,7 @@ fn an_interrupted_operation_is_logged_and_can_be_continued() {
     let mut service = Service::start(&api, &cluster("web", "web"), &[]);
     service.wait_for("Scale-up started");
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
-    while !(api.droplets().len() == 3 && is_polled()) {
-        poll::pause();
-    }
+    poll::until("poll of the new clone", || api.droplets().len() == 3 && is_polled());
     let lines = service.stop();
     let text = "Unfinished: scaling up of web, droplet web002";
     assert!(
@@ -384,14 +381,10 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
     let mut service = Service::start(&api, &config, &[]);
     let line = service.wait_for("Cannot notify webhook 127.0.0.1 (HTTP 500)");
     assert_eq!(line["level"], "warn");
-    while receiver.lines().len() < 3 {
-        poll::pause();
-    }
+    poll::until("third notification", || receiver.lines().len() >= 3);
     // Several more refreshes fail.
     let failed = api.requests().len();
-    while api.requests().len() < failed + 2 {
-        poll::pause();
-    }
+    poll::until("further refreshes", || api.requests().len() >= failed + 2);
     service.stop();
     let bodies: Vec<Value> =
         receiver.asked().iter().map(|asked| serde_json::from_str(&asked.body).unwrap()).collect();
@@ -417,9 +410,7 @@ fn a_heartbeat_says_that_the_service_works() {
         cluster("web", "web")
     );
     let service = Service::start(&api, &config, &[]);
-    while receiver.lines().is_empty() {
-        poll::pause();
-    }
+    poll::until("heartbeat", || !receiver.lines().is_empty());
     service.stop();
     assert!(receiver.lines()[0].starts_with("GET /ping-secret"), "{:?}", receiver.lines());
 }
@@ -450,10 +441,7 @@ fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corr
         service.wait_for_systemd("RELOADING=1");
         service.wait_for_systemd(&format!("STATUS={status}web: 1 of 1 serving"));
     }
-    let deadline = Instant::now() + PATIENCE;
-    while receiver.asked().len() < 2 && Instant::now() < deadline {
-        poll::pause();
-    }
+    poll::until("second notification", || receiver.asked().len() >= 2);
     let events = receiver
         .asked()
         .into_iter()
