@@ -203,3 +203,39 @@ fn no_decision_reads_a_recorded_reason_as_a_word() {
         assert!(is_of_tags || !text.contains("RecordedReason::"), "{}", path.display());
     }
 }
+
+/// Returns the names of the variants of an enum in a source file.
+fn variants<'a>(source: &'a str, name: &str) -> Vec<&'a str> {
+    let (_, rest) = source.split_once(&format!("enum {name} {{\n")).unwrap();
+    let lines = rest.lines().take_while(|line| *line != "}").map(str::trim_start);
+    let first_words = lines.filter_map(|line| words(line).next());
+    first_words.filter(|word| word.starts_with(char::is_uppercase)).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric())
+}
+
+/// Returns the variants of an enum that the function `all` in its file does not name.
+fn variants_missing_from_all<'a>(source: &'a str, name: &str) -> Vec<&'a str> {
+    let (_, rest) = source.split_once("fn all()").unwrap();
+    let (body, _) = rest.split_once("\n    }").unwrap();
+    let mut missing = variants(source, name);
+    missing.retain(|variant| !words(body).any(|word| word == *variant));
+    missing
+}
+
+/// Nobody would receive an event that `AlertEvent::all` lacks, and the compiler does not notice it.
+#[test]
+fn the_list_of_all_alert_events_is_complete() {
+    let source = fs::read_to_string(root().join("src/config/alert_event.rs")).unwrap();
+    // The released events come from `NotifyEvent::ALL`.
+    assert_eq!(variants_missing_from_all(&source, "AlertEvent"), variants(&source, "NotifyEvent"));
+}
+
+/// Nobody could choose a column that `Column::all` lacks, and the compiler does not notice it.
+#[test]
+fn the_list_of_all_columns_lacks_only_the_name() {
+    let source = fs::read_to_string(root().join("src/config/column.rs")).unwrap();
+    assert_eq!(variants_missing_from_all(&source, "Column"), ["Name"]);
+}
