@@ -1,4 +1,7 @@
 //! A query to Prometheus, or to a server with the same API.
+//!
+//! A result does not say how old the samples behind it are. A server that has just restarted can answer
+//! with its last samples for up to five minutes, and those are taken for current ones.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -1,4 +1,6 @@
 //! Gives the same name to paths, agents and messages that only differ in their variable parts.
+//!
+//! All browsers get one name, so the summary does not find a crawler that poses as many browsers.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};

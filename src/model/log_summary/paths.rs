@@ -1,5 +1,8 @@
 //! Gives one row to the paths that only differ in a word, such as `/products/red-kettle`. A single
 //! path does not show that its word is a product's name, but the many others beside it do.
+//!
+//! Rails and Fastify log a path on a line of its own, so their paths are only known from the log of the
+//! web server.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,8 @@
 //! Causes that affect all droplets. What they do with their processors tells them apart: overloaded
 //! droplets work as hard as ever, and those that wait for something work less.
+//!
+//! A database that fails requests at once looks the same as a bad version of the application, so the
+//! cause then stays unknown.
 
 use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};

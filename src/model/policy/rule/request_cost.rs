@@ -3,6 +3,9 @@
 //! On a busy site, all work is charged to the requests. On a quiet one, most of it may be that of an
 //! idle system or of a backup, and a crawler would then seem to need many droplets. There, a request
 //! costs what the processors' usage follows it with.
+//!
+//! If the usage has not followed the requests, that estimate is rough, and the morning can begin with
+//! more droplets than it needs.
 
 use crate::model::cluster::median;
 use crate::model::policy::evidence::levels::IDLE_PERCENT;

@@ -4,6 +4,9 @@
 //! same when droplets are added or removed, so samples from before a change remain valid.
 //! Everything is calculated from the samples, so a single run decides exactly like a program that
 //! runs for weeks.
+//!
+//! A saturated CPU hides how much work is waiting. If the request counts are missing too, the rule may
+//! add more droplets than it needs.
 
 use std::cmp::Reverse;
 use std::time::Duration;

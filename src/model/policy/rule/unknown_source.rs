@@ -1,6 +1,10 @@
 //! Removals while a source is unknown. It may hide errors, but it may also never be known on this
 //! account. So a removal waits until the load has been low for a long time. The samples tell that, and
 //! a timer decides like the service.
+//!
+//! The responses also count as unknown while they are behind the requests, because every request may
+//! hang. If they are always several samples late, a removal therefore waits until the load has stopped
+//! falling.
 
 use std::time::Duration;
 

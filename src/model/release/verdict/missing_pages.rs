@@ -1,6 +1,9 @@
 //! Recognises a version whose pages are missing, although reloads or rising traffic keep up the
 //! successful responses, as they do beside a scanner. The client errors of a version begin with its
 //! canary, and follow its share of the traffic. Those of a scanner only do so by chance.
+//!
+//! A canary that lacks only some of its pages can still pass for a scanner. And a steady scanner
+//! rejects a good version if it starts with the canary and happens to match its share.
 
 use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of};
 use super::evidence::ResponseVerdict;

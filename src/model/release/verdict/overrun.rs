@@ -1,6 +1,9 @@
 //! A release during an overload that the CPU usage does not show, because the application's workers
 //! are full first. Droplets then fail their health check whichever version they run, and taking any
 //! out would make it worse.
+//!
+//! A new droplet that is the only one to keep failing its check still rejects the version, even if the
+//! overload is the cause.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Where the load is between the next removal and the next addition. The scale is the traffic if the
 //! capacity is known, and otherwise the metric that decides.
+//!
+//! A mark assumes that the traffic jumps to it, and that visitors stay fine. A slow rise can go further
+//! before it adds a droplet.
 
 use std::time::Duration;
 

@@ -8,6 +8,9 @@
 //! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
 //! ceiling and the hold while most requests fail, `unanswered` leaves only the hold if a crawler may
 //! be the cause, `person` sets aside what came before a person's change, and `stall` only chooses words.
+//!
+//! These rules only hold back autoscaling's own removals, and never those of a release, a replacement,
+//! a person or a lowered maximum.
 
 mod bottleneck;
 mod burst;

@@ -1,5 +1,7 @@
 //! Visitors suffer at a load that these droplets have not served before, or right after a removal.
 //! The cluster then returns to a load that was fine, whatever the CPU says.
+//!
+//! A sudden jump of the traffic can be taken for noise, which delays the addition by one sample.
 
 use super::effect::Addition;
 use super::learning::{is_only_slow, served_load};
