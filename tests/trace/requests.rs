@@ -1,0 +1,130 @@
+//! Tables with a row for each request.
+
+use jiff::Timestamp;
+use proptest::prelude::*;
+
+use super::{hours, per_second, rates, read, read_with, refusal, seconds};
+use crate::sample::small_or_full;
+
+#[test]
+fn the_rows_of_a_table_of_requests_are_counted() {
+    for (titles, row) in [
+        ("time", "@"),
+        ("time;path", "@;/cart"),
+        ("time,status", "@,200"),
+        ("time,duration_ms", "@,#"),
+        ("request_id,time,user_id", "90000000#,@,#"),
+        ("time,requests", "@,1"),
+        ("time,path,response", "@,/,#"),
+        ("request,time,path,status", "#,@,/,200"),
+        (",time,path", "#,@,/"),
+        ("ip,time,method,path,status,shard", "10.1.20.3,@,GET,/,200,#"),
+        ("", "@,GET,/cart,200,#"),
+        (
+            "timeStamp,elapsed,label,responseCode,threadName,success,bytes,allThreads,Latency,Connect",
+            "@123,#,Home,200,Users 1-#,true,512,10,#,2",
+        ),
+        (
+            "type,time,client_ip,client_port,request_processing_time,elb_status_code,request_url",
+            "https,@,192.0.2.1,4#,0.00#,200,https://example.com/",
+        ),
+        (
+            "metric_name,timestamp,metric_value,method,status,url",
+            "http_reqs,@,1.000000,GET,200,http://a/\nhttp_req_duration,@,#.5,GET,200,http://a/",
+        ),
+    ] {
+        let text = seconds(titles, |second| {
+            [0, 1, 2].map(|index| row.replace('#', &(second * 3 + index).to_string())).join("\n")
+        });
+        let trace = read(&text).unwrap_or_else(|error| panic!("{titles}: {error}"));
+        assert_eq!(rates(&trace), [3.0; 2], "{titles}");
+    }
+
+    let quiet = "date,time,path,port\n2026-03-02,10:00:01,/,80\n2026-03-02,10:00:01,/,80\n\
+                 2026-03-02,10:02:47,/,80\n";
+    assert_eq!(
+        read(quiet).unwrap().to_string(),
+        "3 rows, one a minute, requests per minute, 2 March 2026, read as UTC"
+    );
+}
+
+#[test]
+fn subrequests_belong_to_one_request_unless_the_rows_are_groups() {
+    let json = r#"{"ClientIP":"192.0.2.1","ClientRequestMethod":"GET","ClientRequestURI":"/cart","EdgeResponseStatus":200,"EdgeStartTimestamp":"@","WorkerSubrequestCount":#}"#;
+    let titles = "EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI,WorkerSubrequestCount";
+    for (titles, row) in [("", json), (titles, "@,GET,/cart,#")] {
+        let text = seconds(titles, |_| ["0", "7", "0"].map(|it| row.replace('#', it)).join("\n"));
+        assert_eq!(rates(&read(text.trim_start()).unwrap()), [3.0; 2], "{row}");
+    }
+
+    for (titles, row, rate) in [
+        ("time,path,status,subrequests", "@,/,200,20", 20.0),
+        ("time,path,status,requests", "@,/,200,20", 20.0),
+        ("time,subrequest_count", "@,20", 20.0),
+    ] {
+        let text = seconds(titles, |_| row.to_owned());
+        assert_eq!(rates(&read(&text).unwrap()), [rate; 120], "{titles}");
+    }
+}
+
+#[test]
+fn a_unit_makes_numbers_at_irregular_times_rates() {
+    let rows = [0, 30, 40, 95, 101, 160, 230, 241].map(|second| {
+        let at = 1_772_445_600 + second;
+        format!("{at},GET,200,120\n{at},POST,200,24\n")
+    });
+    let text = format!("time,method,status,web\n{}", rows.concat());
+    assert_eq!(rates(&read_with(&text, &per_second()).unwrap()), [144.0; 8]);
+
+    let requests = text.replace("web", "duration_ms");
+    assert_eq!(read_with(&requests, &per_second()), read(&requests));
+    assert!(read(&requests).is_ok());
+}
+
+#[test]
+fn rows_of_measurements_are_not_counted() {
+    let minutes = |titles: &str, rows: &str| {
+        seconds(titles, |minute| rows.replace('@', &(1_772_445_600 + minute * 60).to_string()))
+    };
+    for text in [
+        seconds("time,cpu", |_| "@,5\n@,6\n@,7".into()),
+        seconds("time,latency_ms", |_| "@,5".into()),
+        seconds("time,host,latency_ms", |_| "@000,a,5\n@170,b,5".into()),
+        minutes("time,method,path,latency_ms", "@,GET,/,5\n@,GET,/cart,5"),
+        minutes("time,status", "@,200"),
+        hours("path,status", &["/,200"; 3]),
+    ] {
+        assert!(refusal(&text).starts_with("no column counts requests"), "{text}");
+    }
+
+    let no_numbers = "time,requests\n2026-03-02 10:00:01,\n2026-03-02 10:00:01,\n";
+    assert!(refusal(no_numbers).starts_with("there are no rows with a date and a number"));
+
+    for titles in ["time,method,status,count", "time,method,status,n", "time,method,status,web"] {
+        let text = seconds(titles, |_| "@,GET,200,15\n@,POST,200,5".into());
+        assert_eq!(rates(&read(&text).unwrap()), [20.0; 120], "{titles}");
+    }
+}
+
+#[test]
+fn a_time_zone_is_only_suggested_for_times_that_repeat_at_night() {
+    let refusal = refusal("time,web\n2026-03-02 10:00:01,5\n2026-03-02 10:00:01,7\n");
+    assert!(refusal.ends_with("If each row is one request, export only the times"), "{refusal}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(small_or_full(24, 256)))]
+
+    #[test]
+    fn a_table_of_requests_gives_the_same_traffic_as_their_log(
+        seconds in prop::collection::vec(0..600_i64, 20..200),
+    ) {
+        let lines = |format: &str| -> String {
+            let at = |second: &i64| Timestamp::from_second(1_772_445_600 + second).unwrap();
+            seconds.iter().map(|second| at(second).strftime(format).to_string()).collect()
+        };
+        let log = lines("a - - [%d/%b/%Y:%H:%M:%S +0000] \"GET / HTTP/1.1\" 200 5\n");
+        let table = format!("time,path,status,bytes\n{}", lines("%FT%TZ,/,200,5\n"));
+        prop_assert_eq!(read(&table), read(&log));
+    }
+}
