@@ -1,6 +1,10 @@
 //! A person's change beside autoscaling's addition, with default timings.
 
+mod disturbed;
 mod remedies;
+mod resumed;
+mod rollbacks;
+mod waiting;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -43,6 +47,8 @@ enum Way {
     KeyElsewhere,
     KeyInSameProcess,
 }
+
+const WAYS: [Way; 3] = [Way::Command, Way::KeyElsewhere, Way::KeyInSameProcess];
 
 /// Three droplets, to which autoscaling is about to add two, and then no more.
 async fn rush(balancer: &str) -> Bench {

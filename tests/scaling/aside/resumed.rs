@@ -1,0 +1,97 @@
+//! What happens to an addition that was interrupted.
+
+use std::sync::{Arc, Mutex};
+
+use dropscale::cloud::RebootMethod;
+use dropscale::control::scaling::Change;
+use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
+use dropscale::simulator::SharedWorld;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WHILE_CHECKED, WHILE_CREATED, assert_done, rush,
+};
+use crate::release::driver::MINUTE;
+use crate::sample::pairs;
+use crate::scaling::bench::Bench;
+use crate::scaling::reboot::room::busy_cluster;
+
+/// A `clone.check` that notes for each run whether its droplet was behind the load balancer.
+#[derive(Debug)]
+struct Check {
+    world: SharedWorld,
+    runs: Arc<Mutex<Vec<bool>>>,
+}
+
+impl Hooks for Check {
+    fn run(&self, _: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        async { Ok(String::new()) }.boxed()
+    }
+
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        let id = call.droplet.id.0;
+        let is_attached =
+            self.world.with(|world| world.balancers().last().unwrap().members.contains_key(&id));
+        self.runs.lock().unwrap().push(is_attached);
+        async { Ok(String::new()).into() }.boxed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_addition_checks_a_clone_only_before_it_gets_requests() {
+    for (balancer, moment) in pairs([BY_ID, BY_TAG], [WHILE_CREATED, MINUTE * 3]) {
+        let mut bench = rush(balancer).await;
+        Arc::make_mut(&mut bench.spec).clone.check = vec!["check".to_owned()];
+        let runs = Arc::default();
+        bench.hooks = Some(Arc::new(Check { world: bench.world.clone(), runs: Arc::clone(&runs) }));
+
+        timeout(moment, bench.up()).await.unwrap_err();
+        sleep(MINUTE * 6).await;
+        assert_done(bench.run(dropscale::scaling::Change::Recover).await.outcome.as_ref());
+        assert_eq!(*runs.lock().unwrap(), [false], "{balancer} after {moment:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
+    for is_urgent in [true, false] {
+        let bench = rush(BY_ID).await;
+        let service = bench.control_loop(SERVICE, true);
+        bench.addition_has_run_for(WHILE_CHECKED).await;
+        service.stop(SECOND * 5).await;
+
+        let change = if is_urgent {
+            Change::Detach(bench.suspect())
+        } else {
+            Change::Reboot(bench.suspect(), RebootMethod::Graceful)
+        };
+        let out = async {
+            let time = bench.time_until(Bench::is_suspect_out).await;
+            (time, bench.tags_starting_with("dropscale:pending:"))
+        };
+        let (outcome, (time, unfinished)) = tokio::join!(bench.by_command(change), out);
+        assert_done(outcome.as_ref());
+        assert_eq!((time <= SECOND * 20, unfinished > 0), (is_urgent, is_urgent), "{time:?}");
+
+        let _service = bench.control_loop(SERVICE, true);
+        sleep(MINUTE * 10).await;
+        bench.assert_addition_is_finished("after the restart");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_up_is_finished_before_a_take_out() {
+    // The slow creation outlasts the operation, which hands its clone over.
+    for (creation, runs_for) in [("2m", MINUTE), ("7m", MINUTE * 6)] {
+        let bench = busy_cluster(3, 80.0, &format!("boot.time = '{creation}'")).await;
+        let mut controller = bench.controller_of(PERSON);
+        timeout(runs_for, Box::pin(controller.add_clones(1))).await.unwrap_err();
+        sleep(MINUTE * 6).await;
+
+        assert_done(bench.detach_by_command().await.as_ref());
+        let clone = bench.clones().pop().unwrap();
+        assert!(clone.attached && clone.tags == ["web"], "{creation}: {clone:?}");
+    }
+}

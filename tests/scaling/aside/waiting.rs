@@ -1,0 +1,171 @@
+//! A confirmed change that waits: when it is asked about again, and how its end is recorded.
+
+use std::sync::Arc;
+
+use dropscale::cloud::Clock;
+use dropscale::cluster::{Lock, Metric, Nonce};
+use dropscale::control::scaling::Change;
+use dropscale::control::worker::{ClusterSetup, Command, ConfirmedReplacement, Setup, start};
+use dropscale::hook::{Processes, SharedSettings};
+use dropscale::journal::{self, Author, JournalWriter};
+use dropscale::scaling::Deployment;
+use dropscale::simulator::World;
+use dropscale::worker::ReleaseError;
+use tokio::time::sleep;
+
+use super::rollbacks::{NEW, calm};
+use super::{BY_ID, PERSON, SECOND, SUSPECT, rush, send, state};
+use crate::release::driver::MINUTE;
+use crate::sample::sample;
+use crate::scaling::reboot::room::busy_cluster;
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a_harder_time() {
+    let cases = [(45.0, 80.0, true), (45.0, 48.0, false), (80.0, 45.0, false)];
+    for (percent, later_percent, asks_again) in sample(3, cases) {
+        let bench = rush(BY_ID).await;
+        bench.set_cpu(3, percent);
+        sleep(MINUTE * 10).await;
+        let lock = || bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        lock();
+        let laptop = bench.control_loop(PERSON, false);
+        sleep(SECOND * 20).await;
+        send(&laptop, Change::Detach(bench.suspect())).await;
+        sleep(SECOND).await;
+
+        bench.set_cpu(3, later_percent);
+        sleep(MINUTE * 4).await;
+        lock();
+        sleep(MINUTE * 7).await;
+
+        let events = state(&laptop).events;
+        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        assert_eq!((has_asked, bench.is_suspect_out()), (asks_again, !asks_again), "{events:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_replacement_is_asked_about_again_only_if_it_has_lost_the_room_to_add_first() {
+    for had_room in [false, true] {
+        let mut bench = busy_cluster(3, 10.0, "").await;
+        bench.configure().targets = [(Metric::Cpu, 50.0)].into();
+        bench.configure().max = if had_room { 4 } else { 3 };
+        // While this clone is off, the warning about the maximum mentions it.
+        bench.by_hand("web002", World::power_off);
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        let laptop = bench.control_loop(PERSON, false);
+        sleep(SECOND * 20).await;
+        let old = bench.suspect();
+        let confirmed =
+            ConfirmedReplacement { may_remove_first: !had_room, ..ConfirmedReplacement::of(old) };
+        laptop.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+        sleep(SECOND).await;
+
+        bench.by_hand("web002", World::power_on).unwrap();
+        if had_room {
+            bench.make_clone("web009", &[]);
+        }
+        sleep(MINUTE * 10).await;
+
+        let events = state(&laptop).events;
+        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let is_left = bench.world.with(|world| world.droplets().any(|it| it.id == old.0));
+        assert_eq!((has_asked, is_left), (had_room, had_room), "{events:#?}");
+    }
+}
+
+/// Returns the kind, the droplet and the text of the only record that ends an operation.
+fn only_end(writer: &JournalWriter) -> [Option<String>; 3] {
+    for _ in 0..600 {
+        writer.flush();
+        let records = writer.read().unwrap().records;
+        if let Some(end) = records.into_iter().find(|it| it.event == journal::RecordKind::Ended) {
+            assert_eq!(end.outcome.as_deref(), Some("refused"));
+            return [end.kind, end.droplet_name, end.text];
+        }
+    }
+    panic!("nothing was recorded");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
+    for (is_withdrawn, why) in [(false, "dropscale exited"), (true, "it was withdrawn")] {
+        let bench = rush(BY_ID).await;
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        let folder = tempfile::tempdir().unwrap();
+        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+        let cluster =
+            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
+        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        setup.journal_writer = Some(Arc::clone(&writer));
+        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+
+        sleep(SECOND * 20).await;
+        send(&laptop, Change::Detach(bench.suspect())).await;
+        sleep(SECOND * 20).await;
+        if is_withdrawn {
+            laptop.commands.send(Command::Withdraw { cluster: 0 }).await.unwrap();
+            sleep(SECOND).await;
+        }
+        laptop.stop(SECOND * 5).await;
+
+        let text = format!(
+            "{} cancelled before it started: {why}",
+            Change::Detach(bench.suspect()).kind().name
+        );
+        assert_eq!(only_end(&writer), ["detach", SUSPECT, &text].map(|it| Some(it.to_owned())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_is_cancelled_during_its_snapshot_is_in_the_history() {
+    for (is_superseded, why) in
+        [(false, "dropscale exited"), (true, "another change took its place")]
+    {
+        let bench = calm(&format!("{BY_ID}\nsnapshot.time = '10m'")).await;
+        let folder = tempfile::tempdir().unwrap();
+        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+        let cluster =
+            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
+        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        setup.journal_writer = Some(Arc::clone(&writer));
+        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+        sleep(SECOND * 20).await;
+
+        let existing = bench.request(NEW).await;
+        let mut fresh =
+            Deployment { is_fresh: true, snapshot: "next".to_owned(), ..existing.clone() };
+        // A snapshot that does not exist yet has this ID.
+        fresh.release.other.image = 0;
+        send(&laptop, Change::Deploy(fresh)).await;
+        sleep(SECOND * 20).await;
+        if is_superseded {
+            send(&laptop, Change::Deploy(existing)).await;
+            sleep(SECOND).await;
+        }
+        laptop.stop(SECOND * 5).await;
+
+        let [kind, _, text] = only_end(&writer);
+        assert_eq!(kind.as_deref(), Some("deploy"));
+        assert!(text.unwrap().ends_with(why));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
+    let bench = calm(BY_ID).await;
+    bench.start(NEW).await;
+    bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+    let folder = tempfile::tempdir().unwrap();
+    let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+
+    let mut controller = bench.controller_of(PERSON).with_journal(Some(Arc::clone(&writer)));
+    let rollback = bench.request("--undo").await;
+    let end = Box::pin(controller.release(&rollback, &|_| {}, Arc::new(|_| {}), sleep(MINUTE)));
+    assert_eq!(end.await.result, Err(ReleaseError::Stopped));
+
+    let [kind, _, text] = only_end(&writer);
+    assert_eq!(kind.as_deref(), Some("deploy"));
+    assert!(text.unwrap().starts_with("Rollback cancelled"));
+    assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
+}
