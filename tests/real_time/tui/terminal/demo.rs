@@ -210,11 +210,12 @@ fn start_night() -> (Pty, tempfile::TempDir) {
 #[ignore = "slow: .ci/run runs it"]
 fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     let (mut pty, folder) = start_night();
-    for text in ["│ web-base ", "✗", "│ convert ", "FINAL LOGS"] {
+    for text in ["│ web-base ", "✗", "│ convert ", "FINAL LOGS", "T final logs"] {
         pty.expect(text);
     }
-    // Which lines are the last few depends on the time of day.
     pty.keys("T");
+    // Wait for the page, because the panel of the previous screen has the error at most times of day.
+    pty.expect("Final logs of web001");
     pty.expect("no free worker");
     pty.keys("\x03");
     pty.wait_for_end();
