@@ -14,3 +14,14 @@ pub(crate) struct Steering {
     /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
     pub unlocked: CancellationToken,
 }
+
+impl Steering {
+    pub fn with_resize(resize: &WaitingResize) -> Self {
+        Self { resize: resize.clone(), ..Self::default() }
+    }
+
+    /// Keeps what waits for any operation, and drops what belongs to the last one.
+    pub fn for_next_operation(&self) -> Self {
+        Self { urgent: self.urgent.clone(), ..Self::with_resize(&self.resize) }
+    }
+}

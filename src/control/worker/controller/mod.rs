@@ -131,11 +131,6 @@ impl ClusterController {
         Self { observer: self.observer.with_writes_of(cloud), ..self }
     }
 
-    /// Lets evaluations go on without slow health checks.
-    pub(super) fn with_checks_beside_refresh(self) -> Self {
-        Self { observer: self.observer.with_checks_beside_refresh(), ..self }
-    }
-
     /// Starts with the metrics of an earlier command, and gives the current ones to `save` after
     /// each evaluation.
     #[must_use]

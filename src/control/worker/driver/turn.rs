@@ -78,12 +78,8 @@ impl Driver<'_> {
             // The wait goes on for as long as the cluster keeps growing.
             if grown_at.elapsed() >= patience {
                 let Some(load) = last_overload else { return Ok(evaluation.observation) };
-                return Err(overloaded(Overload::new(
-                    load,
-                    Obstacle::Overdue,
-                    droplets,
-                    situation,
-                )));
+                let overload = Overload::new(load, Obstacle::Overdue, droplets, situation);
+                return Err(overloaded(overload));
             }
             self.report_once(&text, &text);
             self.sleep(evaluation.observation.refresh_interval(spec.timing.poll)).await?;

@@ -128,11 +128,8 @@ impl Changes {
                 .iter()
                 .find_map(|refusal| refusal.describe_leavers(observation));
             if let Some(text) = leavers {
-                events.push(NewEvent::from(EventKind::Finding {
-                    level: Level::Warning,
-                    droplet: None,
-                    text,
-                }));
+                events
+                    .push(EventKind::Finding { level: Level::Warning, droplet: None, text }.into());
             }
         }
         events
@@ -347,11 +344,9 @@ impl Changes {
             });
         }
         for group in group_findings(gone) {
-            events.push(NewEvent::from(EventKind::Finding {
-                level: Level::Info,
-                droplet: group.only_droplet(),
-                text: format!("{GONE}: {}", group.what()),
-            }));
+            let droplet = group.only_droplet();
+            let text = format!("{GONE}: {}", group.what());
+            events.push(EventKind::Finding { level: Level::Info, droplet, text }.into());
         }
         events
     }
@@ -408,19 +403,13 @@ fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &Clu
 fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<NewEvent> {
     let mut events = Vec::new();
     if !added.is_empty() {
-        events.push(NewEvent::from(EventKind::DropletsAdded {
-            droplets: ids(added),
-            names: names(added),
-        }));
+        events.push(EventKind::DropletsAdded { droplets: ids(added), names: names(added) }.into());
     }
     if !removed.is_empty() {
         events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)).into());
     }
     if !lost.is_empty() {
-        events.push(NewEvent::from(EventKind::DropletsRemoved {
-            droplets: ids(lost),
-            names: names(lost),
-        }));
+        events.push(EventKind::DropletsRemoved { droplets: ids(lost), names: names(lost) }.into());
     }
     events
 }

@@ -35,9 +35,7 @@ use super::outage::Outage;
 use super::start::{ClusterSetup, Shared};
 use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
 use super::{detail, event};
-use crate::control::scaling::{
-    OperationEnd, OperationState, Reporter, UrgentChange, WaitingResize,
-};
+use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, WaitingResize};
 use crate::control::worker::controller::ClusterController;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::presence::{Autoscaling, announce};
@@ -130,8 +128,6 @@ pub(super) struct ClusterTask<'a> {
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationEnd>>,
     controls: OperationControls,
-    /// Asks the running operation to step aside.
-    urgent: UrgentChange,
     /// Lets a stop interrupt the running operation, once this task has handled its last command or is gone.
     may_interrupt: DropGuard,
     operation_ended_at: Instant,
@@ -166,8 +162,8 @@ impl<'a> ClusterTask<'a> {
             Arc::clone(&shared.nonces),
         )
         .with_journal(shared.journal_writer.clone())
-        .with_upgrade(may_upgrade)
-        .with_checks_beside_refresh();
+        .with_upgrade(may_upgrade);
+        controller.observer = controller.observer.with_checks_beside_refresh();
         if let Some(cache) = &shared.cache {
             controller = controller.with_shared_cache(Arc::clone(cache));
         }
@@ -198,8 +194,7 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
-            controls: OperationControls::new(None),
-            urgent: UrgentChange::default(),
+            controls: OperationControls::new(None, Steering::with_resize(&inbox.resize)),
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
             observed_at: start,
@@ -237,6 +232,7 @@ impl<'a> ClusterTask<'a> {
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
             let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
+            let unlocked = &self.controls.steering.unlocked;
             let detail_due = self.details.due();
             tokio::select! {
                 // The progress of an operation must come before its end.
@@ -252,7 +248,7 @@ impl<'a> ClusterTask<'a> {
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
-                () = self.controls.unlocked.cancelled(), if is_operating => self.continue_beside(),
+                () = unlocked.cancelled(), if is_operating => self.continue_beside(),
                 Some(news) = OptionFuture::from(replacement_news) => {
                     self.handle_replacement_news(news);
                 }
@@ -577,9 +573,8 @@ impl<'a> ClusterTask<'a> {
         let cloud = Arc::clone(&self.shared.cloud);
         let notice = self.details.start(cloud.usage(), |droplet, range, before| {
             self.jobs.spawn(async move {
-                ClusterJob::FetchedDetail(
-                    detail::fetch(&*cloud, droplet, range, before.as_deref()).await,
-                )
+                let fetched = detail::fetch(&*cloud, droplet, range, before.as_deref()).await;
+                ClusterJob::FetchedDetail(fetched)
             })
         });
         self.show_detail(notice);

@@ -13,7 +13,7 @@ use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
-    Reporter, ReversibleRemovals, Steering,
+    Reporter, Steering,
 };
 use crate::control::worker::control_loop::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
@@ -31,9 +31,7 @@ const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 /// What the control loop shares with the running operation, or with the last one.
 pub(super) struct OperationControls {
-    pub reversible: ReversibleRemovals,
-    /// Cancelled if the operation releases the lock before its end.
-    pub unlocked: CancellationToken,
+    pub steering: Steering,
     /// Ends the operation's reports when the next one starts, which may be before its end.
     progress_guard: DropGuard,
     is_setting_limits: bool,
@@ -42,14 +40,13 @@ pub(super) struct OperationControls {
 }
 
 impl OperationControls {
-    pub fn new(change: Option<&Change>) -> Self {
+    pub fn new(change: Option<&Change>, steering: Steering) -> Self {
         let unreleased = match change {
             Some(Change::Deploy(deployment)) if deployment.is_fresh => Some(deployment.clone()),
             _ => None,
         };
         Self {
-            reversible: ReversibleRemovals::default(),
-            unlocked: CancellationToken::new(),
+            steering,
             progress_guard: CancellationToken::new().drop_guard(),
             is_setting_limits: change.is_some_and(|it| it.kind().id() == Kind::Limit),
             unreleased,
@@ -124,7 +121,8 @@ impl ClusterTask<'_> {
 
     /// Waits for the short operations that outlast a stop, and publishes their results.
     pub(super) async fn finish_brief_work(&mut self) {
-        let is_brief = self.controls.is_setting_limits || self.controls.reversible.has_request();
+        let is_brief =
+            self.controls.is_setting_limits || self.controls.steering.reversible.has_request();
         if is_brief && let Some(mut operation) = self.operation.take() {
             let in_time = timeout(STOP_GRACE, &mut operation).await;
             self.may_interrupt.token().cancel();
@@ -161,12 +159,7 @@ impl ClusterTask<'_> {
         report: Reporter,
     ) -> impl Future<Output = OperationEnd> + use<> {
         let runner = self.runner.fork();
-        let steering = Steering {
-            resize: self.inbox.resize.clone(),
-            reversible: self.controls.reversible.clone(),
-            urgent: self.urgent.clone(),
-            unlocked: self.controls.unlocked.clone(),
-        };
+        let steering = self.controls.steering.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -268,7 +261,8 @@ impl ClusterTask<'_> {
             });
         }
 
-        self.controls = OperationControls::new(Some(&operation.change));
+        let steering = self.controls.steering.for_next_operation();
+        self.controls = OperationControls::new(Some(&operation.change), steering);
         let reporter = self.reporter_with_cause(operation.cause());
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.

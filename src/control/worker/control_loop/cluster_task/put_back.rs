@@ -23,7 +23,7 @@ impl ClusterTask<'_> {
 
     fn reverse_removal(&mut self, id: DropletId) {
         let name = self.name_in_operation(id).unwrap_or_else(|| format!("droplet {id}"));
-        let reversal = self.controls.reversible.request(id);
+        let reversal = self.controls.steering.reversible.request(id);
         let text = match reversal {
             Some(Reversal::Possible | Reversal::Requested) => format!("Putting {name} back"),
             Some(Reversal::TooLate) => format!("It is too late for {name}: its shutdown has begun"),

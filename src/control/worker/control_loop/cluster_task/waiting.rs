@@ -257,7 +257,7 @@ impl ClusterTask<'_> {
             Some(change) if needs_lock => change.urgency(),
             _ => Urgency::Next,
         };
-        self.urgent.set(urgency);
+        self.controls.steering.urgent.set(urgency);
 
         let is_behind_others = self.is_locked_by_others() || queue.was_locked_out;
         let is_starting = queue.is_starting() || self.has_head_start();
