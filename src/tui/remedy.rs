@@ -8,7 +8,7 @@ use super::widgets::RunningOperation;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::is_spare;
 use crate::control::worker::{ExpectedCluster, WaitingChange};
-use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Role, SeriesHold};
+use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Reservation, Role};
 use crate::model::policy::Refusal;
 use crate::model::release::lasting_rollback_command;
 
@@ -106,7 +106,7 @@ impl<'a> Context<'a> {
     /// Returns true if `attach`, `power-on` or `replace` has left its hold on a clone.
     pub(super) fn is_held(&self, id: DropletId) -> bool {
         let Some(clone) = self.member(id).filter(|it| it.role == Role::Clone) else { return false };
-        SeriesHold::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
+        Reservation::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
     }
 
     /// Returns true if another machine may be bringing this droplet back. While `power-on` or `attach`
@@ -115,7 +115,7 @@ impl<'a> Context<'a> {
         let Some(observation) = &self.cluster.observation else { return false };
         let Some(member) = observation.member(id) else { return false };
         // A series also holds the base droplet, so that hold only counts if the droplet does not serve.
-        let mut holds = SeriesHold::of_droplet(&member.droplet, &self.cluster.spec);
+        let mut holds = Reservation::of_droplet(&member.droplet, &self.cluster.spec);
         if !member.serves() && holds.any(|hold| hold.applies(self.now)) {
             return true;
         }

@@ -157,7 +157,7 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
     ) -> Result<(), ReleaseError> {
         let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
-        Ok(Box::pin(driver.roll_series(batches)).await?)
+        Ok(Box::pin(driver.roll_batches(batches)).await?)
     }
 
     /// Makes a change as its command does, for tests in virtual time. Returns the last operation.

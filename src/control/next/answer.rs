@@ -7,7 +7,7 @@ use crate::control::scaling::Operation;
 use crate::model::cluster::{DropletId, Member, WaitingPerson};
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
-use crate::model::release::{Blockage, LoadHold, NextStep, StepAction, Waiting, droplet_names};
+use crate::model::release::{Blockage, LoadWait, NextStep, StepAction, Waiting, droplet_names};
 
 /// What comes next for a goal.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +58,7 @@ pub(crate) enum Delay {
     Jobs(Vec<DropletId>),
     Release(Waiting),
     /// Less load, so that a release can take out the droplets that it has replaced.
-    Load(LoadHold),
+    Load(LoadWait),
 }
 
 /// Why a goal cannot go on.
@@ -159,7 +159,7 @@ impl Next {
             Self::Wait(Delay::Release(waiting)) => {
                 NextStep::Wait(waiting.clone()).describe(observation, spec)
             }
-            Self::Wait(Delay::Load(hold)) => hold.describe(observation),
+            Self::Wait(Delay::Load(wait)) => wait.describe(observation),
 
             Self::Blocked(BlockReason::Release(blockage)) => {
                 format!("The release is blocked: {blockage}")

@@ -27,7 +27,7 @@ pub(crate) use idle::has_open_outcome;
 use jiff::Timestamp;
 pub use request::allows_next;
 pub(crate) use request::may_follow;
-pub(crate) use turn::{Obstacle, Overload, Purpose, SeriesStep, Turn, turn};
+pub(crate) use turn::{Obstacle, Overload, Purpose, RollingStep, Turn, turn};
 
 use crate::control::scaling::{
     Change, ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, Retry,
@@ -48,7 +48,7 @@ pub(crate) enum Goal {
     Finish(Vec<DropletId>),
     /// The outcome of each of these new clones, even after one of them has failed.
     Arrival(Vec<DropletId>),
-    /// The rest of an addition that has stepped aside, for as long as it would have waited itself.
+    /// The rest of an addition that was preempted, for as long as it would have waited itself.
     Resume(Vec<DropletId>),
     /// The end of everything that was interrupted, as far as one attempt achieves that.
     Repair,
@@ -119,7 +119,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
 }
 
 impl Goal {
-    /// Returns the change, if autoscaling's addition steps aside for it.
+    /// Returns the change, if it preempts autoscaling's addition.
     pub fn urgent_change(&self) -> Option<Change> {
         let change = match self {
             Self::Request(operation) => operation.change.clone(),

@@ -46,7 +46,7 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
         PacedStep::Go(NextStep::Wait(waiting)) => Next::Wait(Delay::Release(waiting)),
         PacedStep::Go(NextStep::Blocked(blockage)) => Next::Blocked(BlockReason::Release(blockage)),
         PacedStep::Go(NextStep::Ended) => Next::Done,
-        PacedStep::Held(hold) => Next::Wait(Delay::Load(hold)),
+        PacedStep::Postponed(wait) => Next::Wait(Delay::Load(wait)),
     }
 }
 

@@ -22,11 +22,11 @@ pub fn allows_next(recovery: &OperationState) -> bool {
 /// Like [`allows_next`], but the operation also goes on beside droplets on which the recovery has
 /// failed. They are set aside now.
 pub(crate) fn may_follow(operation: &Operation, recovery: &OperationState) -> bool {
-    allows_next(recovery) || (!finish::has_failed_at_start(recovery) && !is_of_series(operation))
+    allows_next(recovery) || (!finish::has_failed_at_start(recovery) && !is_rolling_step(operation))
 }
 
 /// Returns true for a step of a series, which must not take out more droplets after a failure.
-fn is_of_series(operation: &Operation) -> bool {
+fn is_rolling_step(operation: &Operation) -> bool {
     matches!(operation.change, Change::RebootInSeries(..) | Change::Roll(_))
 }
 
@@ -34,7 +34,7 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
     let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
         || operation.kind().id().is_of_pause();
-    let goes_beside = situation.observation.is_only_stuck() && !is_of_series(operation);
+    let goes_beside = situation.observation.is_only_stuck() && !is_rolling_step(operation);
     if goes_beside
         && attempts.operations.is_empty()
         && situation.retry().comes_first(&operation.change)

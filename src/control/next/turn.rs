@@ -33,7 +33,7 @@ pub(crate) enum Purpose {
 
 /// The next step of a series.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct SeriesStep<'a> {
+pub(crate) struct RollingStep<'a> {
     pub droplets: &'a [DropletId],
     pub purpose: Purpose,
     /// The end of the previous step, if that had droplets outside the load balancer.
@@ -125,7 +125,7 @@ impl fmt::Display for Overload {
 
 /// Decides about a step. `configured` is the policy before schedule and temporary limits.
 pub(crate) fn turn(
-    step: SeriesStep<'_>,
+    step: RollingStep<'_>,
     decision: &Decision,
     situation: Situation<'_>,
     configured: &Policy,
@@ -182,7 +182,7 @@ pub(crate) fn turn(
 /// Decides about a step that does not seem to overload the processors.
 fn turn_with_room(
     load: RemainingLoad,
-    step: SeriesStep<'_>,
+    step: RollingStep<'_>,
     decision: &Decision,
     observation: &Observation,
 ) -> Turn {
@@ -201,7 +201,7 @@ fn turn_with_room(
     }
 }
 
-fn turn_without_cpu(step: SeriesStep<'_>, decision: &Decision, situation: Situation<'_>) -> Turn {
+fn turn_without_cpu(step: RollingStep<'_>, decision: &Decision, situation: Situation<'_>) -> Turn {
     let Situation { observation, spec, .. } = situation;
     // As many droplets serve afterwards as before the replacement.
     if step.purpose == Purpose::RemoveReplaced {
@@ -233,7 +233,7 @@ fn newest_cpu_sample(observation: &Observation) -> Option<&LoadSample> {
 }
 
 /// Returns true if an overload may only be the trace of a droplet that was out, or is warming up.
-fn may_overstate(load: RemainingLoad, step: SeriesStep<'_>, situation: Situation<'_>) -> bool {
+fn may_overstate(load: RemainingLoad, step: RollingStep<'_>, situation: Situation<'_>) -> bool {
     let Situation { observation, spec, .. } = situation;
     let clones = observation.serving().filter(|member| member.role == Role::Clone);
     let newest_boot = clones.map(|clone| observation.booted_at(clone)).max();
@@ -254,7 +254,7 @@ fn may_overstate(load: RemainingLoad, step: SeriesStep<'_>, situation: Situation
 
 /// Returns true if the newest sample may hide an overload. While droplets come and go, it can lack
 /// the work of those that the health checks have not counted yet.
-fn may_understate(load: RemainingLoad, step: SeriesStep<'_>, observation: &Observation) -> bool {
+fn may_understate(load: RemainingLoad, step: RollingStep<'_>, observation: &Observation) -> bool {
     let Some(previous_at) = step.previous_at else { return false };
     let is_older = newest_cpu_sample(observation).is_some_and(|sample| sample.at <= previous_at);
 

@@ -48,8 +48,8 @@ impl Situation<'_> {
         self.retry().plan(change, wish)
     }
 
-    /// Returns true if a change goes before the clones that are being added, whether their operation
-    /// is running, has stepped aside or was interrupted.
+    /// Returns true if a change takes priority over the clones that are being added, whether their operation
+    /// is running, was preempted or was interrupted.
     pub fn goes_before_addition(self, change: &Change) -> bool {
         change.is_urgent() && self.observation.is_autoscaling_adding(self.spec)
     }
@@ -69,7 +69,7 @@ impl Situation<'_> {
         Some(Next::Wait(Delay::Person(self.observation.waiting_person(self.spec)?)))
     }
 
-    /// Keeps a release that has stepped aside from continuing before the rollback has started.
+    /// Keeps a release that was preempted from continuing before the rollback has started.
     pub(super) fn wait_for_rollback(self) -> Option<Next> {
         let person = self.observation.waiting_person(self.spec)?;
         let is_awaited =

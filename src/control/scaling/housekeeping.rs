@@ -53,9 +53,9 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
             tags.push(pause.tag(prefix));
         }
     }
-    for hold in observation.series_holds(spec) {
-        if !hold.applies(now) {
-            tags.push(hold.tag(prefix));
+    for reservation in observation.reservations(spec) {
+        if !reservation.applies(now) {
+            tags.push(reservation.tag(prefix));
         }
     }
     if let Some(base) = observation.base_member() {

@@ -12,7 +12,7 @@ use crate::model::policy::ScalingAction;
 pub(crate) enum Kind {
     Up,
     /// A scale-up that has handed its clones over early, so that a person's change can go first.
-    StepAside,
+    Preempted,
     Down,
     /// The first part of scaling down for queue workers, which leaves them to finish their jobs.
     StartDraining,
@@ -42,7 +42,7 @@ pub(crate) enum Kind {
 /// The `OperationKind` of each kind. Parts share their operation's key, so they come after it.
 const TABLES: [(Kind, &OperationKind); 18] = [
     (Kind::Up, OperationKind::UP),
-    (Kind::StepAside, OperationKind::STEP_ASIDE),
+    (Kind::Preempted, OperationKind::PREEMPTED),
     (Kind::Down, OperationKind::DOWN),
     (Kind::StartDraining, OperationKind::START_DRAINING),
     (Kind::RemoveIdle, OperationKind::REMOVE_IDLE),
@@ -70,7 +70,7 @@ impl Kind {
     /// Returns the operation that this is a part of, as people see it.
     pub fn whole(self) -> Self {
         match self {
-            Self::StepAside => Self::Up,
+            Self::Preempted => Self::Up,
             Self::StartDraining | Self::RemoveIdle => Self::Down,
             Self::RollBack => Self::Replace,
             whole => whole,
@@ -210,7 +210,7 @@ impl OperationKind {
         request: |_| Some(released::Change::Up(1)),
     };
 
-    pub(crate) const STEP_ASIDE: &'static Self =
+    pub(crate) const PREEMPTED: &'static Self =
         &Self { phases: &[Phase::Lock, Phase::Create], ..*Self::UP };
 
     pub const DOWN: &'static Self = &Self {

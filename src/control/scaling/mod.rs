@@ -1,6 +1,6 @@
 //! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline
 //! and can be undone. It is recorded as a tag before it starts, so that dropscale can finish it
-//! from any machine. An addition can also end early because a person needs the lock, which `run::aside`
+//! from any machine. An addition can also end early because a person needs the lock, which `run::preemption`
 //! explains.
 //!
 //! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind,
@@ -58,7 +58,6 @@ pub(crate) use result::{OperationEnd, OperationError, Outdated};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
-pub(crate) use run::aside::UrgentChange;
 pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use scaler::ClusterScaler;

@@ -87,13 +87,13 @@ impl Plan {
     }
 
     /// Adds the requests with which a series keeps autoscaling from scaling down.
-    pub(crate) fn add_hold(&mut self) {
+    pub(crate) fn add_reservation(&mut self) {
         self.requests.splice(..0, ApiRequest::add_tag("<series>", "<base>"));
         self.requests.push(ApiRequest::delete_tag("<series>"));
     }
 
-    /// Adds the requests of the hold that takes the lock's place while the droplets are awaited.
-    pub(super) fn add_hold_after_lock(&mut self) {
+    /// Adds the requests of the reservation that protects the droplets once the lock is released.
+    pub(super) fn add_reservation_after_lock(&mut self) {
         let ids: Vec<DropletId> = self.existing().iter().map(|planned| planned.droplet).collect();
         let unlock = self.requests.pop();
         self.requests.extend(ids.into_iter().flat_map(|id| ApiRequest::add_tag("<series>", id)));

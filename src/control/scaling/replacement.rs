@@ -250,7 +250,7 @@ impl ReplacementPlan {
             plan.text.prepend(format!(
                 "No clone is added, because neither the minimum nor the load needs {name}:"
             ));
-            plan.add_hold();
+            plan.add_reservation();
             return plan;
         };
         let (heading, first, second) = if self.removes_first() {
@@ -262,7 +262,7 @@ impl ReplacementPlan {
 
         let mut plan = first.clone().followed_by(second.clone());
         plan.text.prepend(heading);
-        plan.add_hold();
+        plan.add_reservation();
         plan.count_after = second.count_after;
         if let ReplacementOrder::RemoveFirst(no_room) = &self.order {
             let claim = format!("no clone can be added first: {no_room}");

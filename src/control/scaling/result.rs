@@ -53,10 +53,10 @@ pub(crate) enum Outdated {
     PutBack(String),
     /// A series has started, which this text describes.
     #[error("{0}")]
-    HeldBySeries(String),
+    Reserved(String),
     /// A wait has ended early, because a person needs the lock.
     #[error("a person's change goes first")]
-    SteppedAside,
+    Preempted,
 }
 
 impl OperationError {
@@ -81,8 +81,8 @@ impl OperationError {
         matches!(self, Self::Refused(_) | Self::Outdated(_))
     }
 
-    pub(super) fn is_stepping_aside(&self) -> bool {
-        *self == Self::Outdated(Outdated::SteppedAside)
+    pub(super) fn is_preempted(&self) -> bool {
+        *self == Self::Outdated(Outdated::Preempted)
     }
 
     /// Appends a sentence about what remains. This turns a refusal into a failure.
@@ -264,7 +264,7 @@ pub(crate) struct OperationEnd {
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
     pub has_kept_clone: bool,
     /// Whether the operation handed its clones over for a person, and not because they were slow.
-    pub has_stepped_aside: bool,
+    pub was_preempted: bool,
 }
 
 impl OperationEnd {

@@ -12,7 +12,7 @@ use super::result::{
     DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, describe_results,
     find_denial, summarize,
 };
-use super::run::aside::Aside;
+use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, Origin, Steering, backoff};
 use crate::control::observe::ClusterObserver;
@@ -132,7 +132,7 @@ impl ClusterScaler {
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
             steering: self.steering.clone(),
-            aside: Aside::default(),
+            preemption: Preemption::default(),
             options: operation.options(),
             is_retry: AtomicBool::new(matches!(operation.origin, Origin::Retry { .. })),
             operation,
@@ -171,7 +171,7 @@ impl ClusterScaler {
             }
         }
 
-        run.delete_hold_tags(None).await;
+        run.delete_reservation_tags(None).await;
 
         // Keep the lock until it expires if a new droplet is not visible yet. Otherwise another
         // machine would miss that droplet, and create a second one.
@@ -181,7 +181,7 @@ impl ClusterScaler {
         }
         OperationEnd {
             has_judged: run.has_judged.load(Ordering::Relaxed),
-            has_stepped_aside: run.aside.has_begun(),
+            was_preempted: run.preemption.has_begun(),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),
             message: describe_results(&results),
@@ -196,7 +196,7 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
     if run.operation.kind().is_scaling {
         Box::pin(backoff::update(run, results)).await;
     }
-    if run.base().is_some() && !run.aside.has_given_up_lock() {
+    if run.base().is_some() && !run.preemption.has_given_up_lock() {
         Box::pin(run.store_preparation_time()).await;
         run.start().noting_delay(run.cloud.settle_load_balancer()).await;
     }
@@ -205,7 +205,7 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
 fn interrupted(run: &Run) -> OperationError {
     let advice = if run.operation.kind().is_scaling {
         HOW_TO_FINISH
-    } else if run.aside.has_given_up_lock() {
+    } else if run.preemption.has_given_up_lock() {
         "The change was made, but it is not known whether the droplet works. To find out, run \
          `dropscale status`"
     } else if lock(&run.leftovers).is_empty() {

@@ -2,7 +2,7 @@
 
 use tokio_util::sync::CancellationToken;
 
-use super::run::aside::UrgentChange;
+use super::run::preemption::UrgentChange;
 use super::{ReversibleRemovals, WaitingResize};
 
 /// The default lets an operation run without any influence.

@@ -25,6 +25,8 @@ pub use control_loop::state::{
     Quantity, cluster_flag,
 };
 pub(crate) use controller::ClusterController;
+#[cfg(test)]
+pub(crate) use controller::evaluation::Decided;
 pub(crate) use controller::evaluation::Evaluation;
 pub(crate) use controller::presence::Autoscaling;
 #[doc(hidden)]

@@ -31,7 +31,7 @@ pub(crate) struct Activity<'a> {
 /// The reason why an operation adds clones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Addition {
-    /// Autoscaling, or the recovery of clones that were handed over. Only this one steps aside.
+    /// Autoscaling, or the recovery of clones that were handed over. Only this one can be preempted.
     Automatic,
     /// The clone has to show whether the health check works.
     HealthTrial,

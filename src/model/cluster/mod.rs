@@ -98,10 +98,10 @@ pub(crate) use tags::motive::{Loss, Motive};
 pub use tags::operation::{Nonce, OperationTag};
 pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;
+pub(crate) use tags::reservation::Reservation;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
-pub(crate) use tags::series::SeriesHold;
 pub(crate) use tags::single_run::SingleRun;
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
 pub(crate) use tags::table::{

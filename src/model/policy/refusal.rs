@@ -456,8 +456,8 @@ impl Refusal {
 
     /// Returns the refusal to choose a clone for removal while a command holds one. The hold takes the
     /// place of that command's lock.
-    pub(crate) fn of_held_clone(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
-        let hold = observation.hold_on_clone(spec)?;
+    pub(crate) fn of_reserved_clone(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
+        let hold = observation.reservation_on_clone(spec)?;
         let lock_expires_in = Some(elapsed(observation.at, hold.until));
         let host = if hold.host.is_empty() { None } else { Some(hold.host) };
         Some(Self::InFlight { host, lock_expires_in })

@@ -42,7 +42,7 @@ pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unuse
 pub(crate) use step::base_problem::BaseProblem;
 pub use step::blockage::Blockage;
 pub(crate) use step::next_step;
-pub(crate) use step::pace::{LoadHold, PacedStep, next_paced_step};
+pub(crate) use step::pace::{LoadWait, PacedStep, next_paced_step};
 pub use step::{NextStep, StepAction, Waiting};
 pub(crate) use verdict::baseline::usual_errors_below;
 pub(crate) use verdict::blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};

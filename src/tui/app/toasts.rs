@@ -20,7 +20,7 @@ fn matters(event: &Event, min_level: Level) -> bool {
 /// Returns true if an addition has made way for a person's change. It goes on afterwards.
 fn has_made_way(event: &Event) -> bool {
     let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else { return false };
-    kind.id() == Kind::StepAside && outcome.is_done()
+    kind.id() == Kind::Preempted && outcome.is_done()
 }
 
 /// Returns an event's text. A finished recovery only shows its result, as its name sounds alarming.

@@ -8,7 +8,7 @@ use crate::app::commands::{steps, text};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::Failure;
 use crate::app::program::session::Session;
-use crate::control::next::{Overload, Purpose, SeriesStep, Turn, turn};
+use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, after_addition};
 use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Member, Observation};
@@ -27,7 +27,8 @@ pub fn find_overload(
         return None;
     }
 
-    let step = SeriesStep { droplets: batches.first()?, purpose: Purpose::Work, previous_at: None };
+    let step =
+        RollingStep { droplets: batches.first()?, purpose: Purpose::Work, previous_at: None };
     let situation = evaluation.situation(session.spec());
     match turn(step, &evaluation.decision, situation, session.policy()) {
         Turn::Stop(overload) => Some(overload),
@@ -111,7 +112,7 @@ impl Offer {
         session: &Session,
         console: Console,
     ) -> Result<T, DriverError> {
-        let hold = driver.prepare_hold().await?;
+        let hold = driver.prepare_reservation().await?;
         if let Some(observation) = &driver.observation {
             steps::begin(&self.addition, observation, session.spec(), console);
         }

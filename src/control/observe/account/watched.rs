@@ -1,5 +1,8 @@
 //! The metrics of watched groups. No decision depends on them, so only the metrics on the screen
 //! are fetched, and the errors of the other load balancers.
+//!
+//! With more than 64 load balancers, reading all of them takes so long that their errors are unknown
+//! for a part of the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -75,8 +75,8 @@ pub async fn join(
 
     match joined {
         // A release's clone gets no deadline tag, so it is resumed at once if no rollback starts.
-        Err(stop) if stop.is_stepping_aside() && is_of_release => Ok(Joined::Unconfirmed),
-        Err(stop) if stop.is_stepping_aside() => patience.hand_over().await,
+        Err(stop) if stop.is_preempted() && is_of_release => Ok(Joined::Unconfirmed),
+        Err(stop) if stop.is_preempted() => patience.hand_over().await,
         joined => joined,
     }
 }

@@ -96,7 +96,7 @@ pub async fn boot(
 ) -> Result<Option<Droplet>, OperationError> {
     let creation = wait_until_created(work, clone);
     let created = match work.wait_on(clone.id, Meanwhile::HandOver, creation).await {
-        Err(stop) if stop.is_stepping_aside() => return Ok(None),
+        Err(stop) if stop.is_preempted() => return Ok(None),
         created => created?,
     };
     let state = match created {

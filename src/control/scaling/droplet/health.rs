@@ -77,7 +77,7 @@ pub async fn wait_for_health(
         let rest = timing.longest_confirmation().saturating_sub(timing.health_known());
         reading = wait.poll(rest, meanwhile, |reading| !reading.is_open()).await?;
     }
-    if work.run.aside.has_given_up_lock() {
+    if work.run.preemption.has_given_up_lock() {
         require_still_in_rotation(work, droplet).await?;
     }
     wait.conclude(reading, timing.health_known()).await

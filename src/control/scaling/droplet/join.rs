@@ -173,7 +173,7 @@ async fn boot_and_join(
 }
 
 fn remark_on_handover(work: &DropletWork<'_>) -> Option<String> {
-    work.run.aside.is_for_person().then(|| Outdated::SteppedAside.to_string())
+    work.run.preemption.is_for_person().then(|| Outdated::Preempted.to_string())
 }
 
 /// Moves a clone to a project. A failure only causes a remark, and only if `clone.project` is set.

@@ -57,7 +57,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
     let mut plan =
         context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
-    plan.add_hold_after_lock();
+    plan.add_reservation_after_lock();
     plan.warnings.extend(observation.warn_of_version(member));
     plan.warnings.extend(waiting.and_then(|base| base.warning()));
     Ok(plan)
@@ -90,7 +90,7 @@ pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() };
     let mut plan =
         Plan { change: Change::AttachAll, text, droplets, warnings, requests, ..first_plan };
-    plan.add_hold_after_lock();
+    plan.add_reservation_after_lock();
     Ok(plan)
 }
 

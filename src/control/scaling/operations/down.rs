@@ -147,7 +147,7 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
 fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {
     let PlanContext { observation, spec, policy, options } = *context;
     let is_named_by_person = target.is_some() && options.force;
-    if !is_named_by_person && let Some(refusal) = Refusal::of_held_clone(observation, spec) {
+    if !is_named_by_person && let Some(refusal) = Refusal::of_reserved_clone(observation, spec) {
         return Err(refusal);
     }
 
@@ -282,7 +282,7 @@ impl Departure<'_> {
 impl Run {
     pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        self.check_series_hold(&observation)?;
+        self.check_reservation(&observation)?;
         self.write_cooldown_tag().await?;
         // If this fails, only `history` is incomplete.
         let record = self.record_tag(&observation, planned.count_after);
@@ -313,12 +313,12 @@ impl Run {
     }
 
     /// Refuses to scale down for a decision that was made before a series started.
-    fn check_series_hold(&self, observation: &Observation) -> Result<(), OperationError> {
+    fn check_reservation(&self, observation: &Observation) -> Result<(), OperationError> {
         if let Some(decision) = self.operation.decision()
             && decision.reason.can_be_low_load()
-            && let Some(hold) = observation.series_hold(&self.spec)
+            && let Some(reservation) = observation.reservation(&self.spec)
         {
-            let why = Outdated::HeldBySeries(hold.describe(observation.at));
+            let why = Outdated::Reserved(reservation.describe(observation.at));
             return Err(OperationError::Outdated(why));
         }
         Ok(())

@@ -101,7 +101,7 @@ impl Change {
         }
     }
 
-    /// Returns true for the changes that end an outage. Autoscaling's addition steps aside for them.
+    /// Returns true for the changes that end an outage. They preempt autoscaling's addition.
     pub(crate) fn is_urgent(&self) -> bool {
         self.urgency() >= Urgency::Now
     }
@@ -185,7 +185,7 @@ impl Change {
             Self::AttachAll => attach::plan_all(context),
             Self::PowerOn(id) => power_on::plan(*id, context),
             Self::Reboot(id, method) => reboot::plan(*id, *method, context),
-            Self::RebootInSeries(id, method) => reboot::plan_in_series(*id, *method, context),
+            Self::RebootInSeries(id, method) => reboot::plan_rolling(*id, *method, context),
             Self::Deploy(deployment) => deploy::plan(deployment, context),
             Self::Replace => replace::plan(context),
             Self::Roll(task) => roll::plan(task, context),

@@ -88,7 +88,7 @@ impl Run {
         let record_tag = self.new_record_tag(&observation, plan.count_after, Motive::Manual);
         let first_index = lock(&self.state).clones.len();
         let additions = self.additions(&plan, &observation, first_index, &record_tag)?;
-        if self.aside.has_begun() || !self.steering.resize.take(resize) {
+        if self.preemption.has_begun() || !self.steering.resize.take(resize) {
             return Ok(None);
         }
 

@@ -23,7 +23,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
     let mut plan =
         context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]);
-    plan.add_hold_after_lock();
+    plan.add_reservation_after_lock();
     plan.warnings.extend(context.observation.warn_of_version(member));
     Ok(plan)
 }

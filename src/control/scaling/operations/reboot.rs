@@ -108,7 +108,7 @@ fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Warn
 }
 
 /// Plans one reboot of a series. Also warns if nothing can show that the droplet works again.
-pub fn plan_in_series(
+pub fn plan_rolling(
     id: DropletId,
     method: RebootMethod,
     context: &PlanContext<'_>,

@@ -199,7 +199,7 @@ impl Run {
         let results = HealthResults::Any;
         match outside::wait_until_back(&work, observation, base, results, Meanwhile::HandOver).await
         {
-            Err(stop) if stop.is_stepping_aside() => {
+            Err(stop) if stop.is_preempted() => {
                 Ok(Done::new(&base.droplet.name, BACK_UNCHECKED).and(Some(stop.text())))
             }
             result => result,

@@ -3,13 +3,13 @@
 //! [`Run`] holds the state that all its droplets share, and `options` its settings. `start` takes
 //! the lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
 //! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
-//! `wait` watches a droplet while the operation waits for it, and `aside` frees the lock meanwhile if
+//! `wait` watches a droplet while the operation waits for it, and `preemption` frees the lock meanwhile if
 //! others need it.
 
-pub mod aside;
 pub mod batch;
 pub mod lease;
 mod options;
+pub mod preemption;
 mod retry;
 mod start;
 mod wait;
@@ -23,9 +23,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use self::aside::Aside;
 use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
+use self::preemption::Preemption;
 pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
@@ -36,7 +36,7 @@ use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Motive, Nonce,
-    Observation, OperationTag, ScalingRecord, SeriesHold,
+    Observation, OperationTag, Reservation, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -98,7 +98,7 @@ pub struct Run {
     pub policy: Arc<Policy>,
     pub operation: Operation,
     pub steering: Steering,
-    pub aside: Aside,
+    pub preemption: Preemption,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
@@ -308,14 +308,14 @@ impl Run {
     }
 
     /// Renews the lock whenever that is due, until `ended` resolves. An early release happens here
-    /// too, so that no renewal can bring the lock back. From then on, this renews the hold instead.
+    /// too, so that no renewal can bring the lock back. From then on, this renews the reservation instead.
     pub async fn keep_lock(&self, mut ended: oneshot::Receiver<()>) {
         loop {
             let wait = self.lease.get().map_or(RETRY_AFTER, Lease::time_to_renewal);
             tokio::select! {
                 biased;
                 _ = &mut ended => return,
-                () = self.aside.only_waits.cancelled() => break,
+                () = self.preemption.only_waits.cancelled() => break,
                 () = sleep(wait) => {}
             }
             if let Some(lease) = self.lease.get() {
@@ -328,8 +328,8 @@ impl Run {
         }
         self.steering.unlocked.cancel();
 
-        while timeout(SeriesHold::LIFETIME / 2, &mut ended).await.is_err() {
-            self.renew_hold().await;
+        while timeout(Reservation::LIFETIME / 2, &mut ended).await.is_err() {
+            self.renew_reservation().await;
         }
     }
 

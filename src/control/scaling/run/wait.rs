@@ -15,8 +15,8 @@ const POLLS_APART: u32 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meanwhile {
     KeepLock,
-    /// The operation keeps the lock until it steps aside for a person. The wait then ends with
-    /// `Outdated::SteppedAside`, and its caller leaves the droplet to a later operation.
+    /// The operation keeps the lock until it is preempted. The wait then ends with
+    /// `Outdated::Preempted`, and its caller leaves the droplet to a later operation.
     HandOver,
     /// The operation releases the lock first, and may only read from then on.
     Unlock,
@@ -35,7 +35,7 @@ impl DropletWork<'_> {
         let watched = Box::pin(watch.during(wait));
         match meanwhile {
             Meanwhile::KeepLock => watched.await,
-            Meanwhile::HandOver => self.unless_stepping_aside(droplet, watched).await,
+            Meanwhile::HandOver => self.unless_preempted(droplet, watched).await,
             Meanwhile::Unlock => {
                 Box::pin(self.run.unlock()).await;
                 watched.await

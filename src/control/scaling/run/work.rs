@@ -127,7 +127,7 @@ impl DropletWork<'_> {
     /// change has taken effect. An operation that has given up its lock only reads, and may go on.
     pub async fn check_lock(&self) -> Result<(), OperationError> {
         match self.run.lease.get() {
-            Some(lease) if !self.run.aside.has_given_up_lock() => lease.check().await,
+            Some(lease) if !self.run.preemption.has_given_up_lock() => lease.check().await,
             _ => Ok(()),
         }
     }

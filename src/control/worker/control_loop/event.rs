@@ -400,7 +400,7 @@ fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
         }
         // The step that rejects a version has done its job, and its text says what has failed.
         Outcome::Failed(text) if kind.id().is_release_step() => return text.clone(),
-        Outcome::Done(_) if matches!(kind.id(), Kind::StepAside | Kind::StartDraining) => {
+        Outcome::Done(_) if matches!(kind.id(), Kind::Preempted | Kind::StartDraining) => {
             "is waiting"
         }
         Outcome::Done(_) => "finished",

@@ -128,7 +128,7 @@ pub struct ClusterState {
     pub(crate) metrics_outage: Option<Problem>,
     /// The confirmed change that waits for its turn, unless that is a number of droplets.
     pub(crate) waiting: Option<WaitingChange>,
-    /// The clone that this process is replacing. Its hold only shows at the next refresh.
+    /// The clone that this process is replacing. Its reservation only shows at the next refresh.
     pub(crate) being_replaced: Option<DropletId>,
     /// The last change that has gained a warning while it waited, and so has not started.
     pub(crate) unconfirmed: Option<Arc<WaitingChange>>,

@@ -52,7 +52,7 @@ pub(crate) struct ClusterController {
     pub(super) policy: Arc<Policy>,
     pub(super) cloud: Arc<dyn DynCloud>,
     pub(super) observer: ClusterObserver,
-    pub(super) drains: Drains,
+    drains: Drains,
     /// What the fast path has measured, for the next evaluation.
     pub(super) live: Option<LiveLoad>,
     /// The cluster as a driver has last read it.

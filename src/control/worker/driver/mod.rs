@@ -8,15 +8,15 @@
 //!   it says what it waits for, and repeats that every few minutes.
 
 mod arrival;
-mod aside;
 mod error_watch;
-pub(super) mod hold;
 pub(super) mod reboots;
 pub(super) mod release;
+pub(super) mod renewed_tag;
 pub(super) mod replacement;
 mod rivals;
-mod series;
+mod rolling;
 mod turn;
+mod urgent;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -177,9 +177,9 @@ impl<'a> Driver<'a> {
             }
             None => self.follow(goal).await,
         };
-        let has_stepped_aside = self.end_of_attempt().is_some_and(|it| it.has_stepped_aside);
-        if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && has_stepped_aside {
-            end = Box::pin(self.resume_after_stepping_aside()).await;
+        let was_preempted = self.end_of_attempt().is_some_and(|it| it.was_preempted);
+        if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && was_preempted {
+            end = Box::pin(self.resume_after_preemption()).await;
         }
         if end == Err(DriverError::Stopped) {
             self.record_cancellation(goal);

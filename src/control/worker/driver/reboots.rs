@@ -60,8 +60,8 @@ impl Driver<'_> {
         series: &mut RebootSeries,
         method: RebootMethod,
     ) -> Result<(), DriverError> {
-        let hold = self.prepare_hold().await?;
-        hold.during(self.reboot_each(series, method)).await
+        let reservation = self.prepare_reservation().await?;
+        reservation.during(self.reboot_each(series, method)).await
     }
 
     async fn reboot_each(

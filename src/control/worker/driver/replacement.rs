@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::rivals::Precedence;
-use super::series::require_done;
+use super::rolling::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Purpose};
 use crate::control::scaling::{
@@ -190,16 +190,17 @@ impl Driver<'_> {
         begin: StepSink<'_>,
     ) -> Result<Precedence, DriverError> {
         let clone = replacement.droplet.id;
-        let hold = self.prepare_hold().await?.on_clone(clone);
-        let nonce = hold.nonce.clone();
-        hold.during(async {
-            let precedence = self.wait_for_rivals(clone, Some(&nonce)).await?;
-            if precedence == Precedence::Ours {
-                self.run_both_steps(replacement, begin).await?;
-            }
-            Ok(precedence)
-        })
-        .await
+        let reservation = self.prepare_reservation().await?.on_clone(clone);
+        let nonce = reservation.nonce.clone();
+        reservation
+            .during(async {
+                let precedence = self.wait_for_rivals(clone, Some(&nonce)).await?;
+                if precedence == Precedence::Ours {
+                    self.run_both_steps(replacement, begin).await?;
+                }
+                Ok(precedence)
+            })
+            .await
     }
 
     async fn run_both_steps(

@@ -1,23 +1,23 @@
-//! Lets only one replacement work on a clone. Each puts its hold on that clone, and only starts when
-//! it sees its own hold there and no other. If two see each other, the lower nonce goes first.
+//! Lets only one replacement work on a clone. Each puts its reservation on that clone, and only starts when
+//! it sees its own reservation there and no other. If two see each other, the lower nonce goes first.
 
 use tokio::time::Instant;
 
 use super::{Driver, DriverError};
-use crate::model::cluster::{DropletId, Nonce, SeriesHold};
+use crate::model::cluster::{DropletId, Nonce, Reservation};
 
 /// Whose turn it is to replace a clone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precedence {
     Ours,
-    /// Another replacement goes first, and waits until our hold is gone.
+    /// Another replacement goes first, and waits until our reservation is gone.
     Theirs,
     /// Another replacement has removed the clone.
     Done,
 }
 
 impl Driver<'_> {
-    /// Waits while other replacements hold a clone. `own` is the nonce of our hold, if it is written.
+    /// Waits while other replacements have reserved a clone. `own` is the nonce of our reservation, if it is written.
     pub(super) async fn wait_for_rivals(
         &mut self,
         clone: DropletId,
@@ -33,12 +33,12 @@ impl Driver<'_> {
                 return Ok(if has_had_rival { Precedence::Done } else { Precedence::Ours });
             };
 
-            let holds = SeriesHold::of_droplet(&member.droplet, &spec);
-            let (ours, theirs): (Vec<_>, Vec<_>) = holds
-                .filter(|hold| hold.applies(observation.at))
-                .partition(|hold| Some(&hold.nonce) == own);
-            let Some(rival) = theirs.iter().min_by_key(|hold| &hold.nonce) else {
-                // A list that shows our hold also shows every earlier one.
+            let reservations = Reservation::of_droplet(&member.droplet, &spec);
+            let (ours, theirs): (Vec<_>, Vec<_>) = reservations
+                .filter(|reservation| reservation.applies(observation.at))
+                .partition(|reservation| Some(&reservation.nonce) == own);
+            let Some(rival) = theirs.iter().min_by_key(|reservation| &reservation.nonce) else {
+                // A list that shows our reservation also shows every earlier one.
                 let may_be_late = started_at.elapsed() < spec.timing.longest_lag();
                 if own.is_none() || !ours.is_empty() || !may_be_late {
                     return Ok(Precedence::Ours);

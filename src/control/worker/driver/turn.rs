@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{Driver, DriverError, PATIENCE, unless_stopped};
 use crate::control::next::{
-    BlockReason, Goal, Obstacle, Overload, Purpose, SeriesStep, Turn, turn,
+    BlockReason, Goal, Obstacle, Overload, Purpose, RollingStep, Turn, turn,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::model::cluster::{DropletId, Metric, Observation};
@@ -38,7 +38,7 @@ impl Driver<'_> {
         let mut grown_at = Instant::now();
         let mut most_serving = 0;
         let mut last_overload = None;
-        let step = SeriesStep { droplets, purpose, previous_at: self.last_step_at };
+        let step = RollingStep { droplets, purpose, previous_at: self.last_step_at };
 
         loop {
             let evaluation = self.evaluate_when_idle().await?;

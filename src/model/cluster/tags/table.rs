@@ -14,7 +14,7 @@ use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
     Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
-    ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TakeOut,
+    ReleaseRecord, Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut,
     TemporaryLimits, WaitingPerson,
 };
 
@@ -452,7 +452,7 @@ const AUTOSCALING: &[TagKind] = &[
         start: "dropscale-series:",
         scope: TagScope::Prefix,
         fields: "<until>:<nonce>:<host>",
-        read: |fields| SeriesHold::from_fields(fields).map(TagValue::SeriesHold),
+        read: |fields| Reservation::from_fields(fields).map(TagValue::Reservation),
         carrier: Carrier::BaseOrClone,
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
                   has it while `replace` replaces it, and any droplet while `attach` or \

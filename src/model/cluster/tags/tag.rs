@@ -8,8 +8,9 @@ use super::kind::{Remover, Sign, TagKind, TagScope};
 use super::table::SECTIONS;
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
-    Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TakeOut, TemporaryLimits, WaitingPerson,
+    Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, Reservation,
+    ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut, TemporaryLimits,
+    WaitingPerson,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -54,7 +55,7 @@ pub(crate) enum TagValue<'a> {
     /// How long `clone.prepare` takes.
     Preparation(Duration),
     Pause(Pause),
-    SeriesHold(SeriesHold),
+    Reservation(Reservation),
     Waiting(WaitingPerson),
     LearnedLimit(LearnedLimit),
     LimitReset(LimitReset),
@@ -159,7 +160,7 @@ impl TagValue<'_> {
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
             | Self::Unconfirmed(OperationTag { at: until, .. })
-            | Self::SeriesHold(SeriesHold { until, .. })
+            | Self::Reservation(Reservation { until, .. })
             | Self::Waiting(WaitingPerson { until, .. })
             | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })

@@ -142,7 +142,7 @@ fn examples(prefix: &str) -> Vec<String> {
         SnapshotProof::new(DropletId(7), 2, "web-1").approval_tag(prefix, 7, at),
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
-        SeriesHold::new(at, Nonce::new(7), "bastion").tag(prefix),
+        Reservation::new(at, Nonce::new(7), "bastion").tag(prefix),
         WaitingPerson::new(at, Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
         LearnedLimit::new(
             at,
@@ -193,7 +193,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Unconfirmed(operation) => operation.unconfirmed(),
             TagValue::LastCheck(operation) => operation.last_check(),
             TagValue::Pause(pause) => pause.tag(prefix),
-            TagValue::SeriesHold(hold) => hold.tag(prefix),
+            TagValue::Reservation(hold) => hold.tag(prefix),
             TagValue::Waiting(person) => person.tag(prefix),
             TagValue::LearnedLimit(limit) => limit.tag(prefix),
             TagValue::LimitReset(reset) => reset.tag(prefix),

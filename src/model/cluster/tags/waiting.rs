@@ -1,5 +1,5 @@
 //! A person who waits for the lock. Autoscaling starts no operation meanwhile, and for an urgent
-//! change, its addition steps aside. For a rollback, a release does too. Earlier versions ignore a
+//! change, its addition is preempted. For a rollback, a release is too. Earlier versions ignore a
 //! tag that they cannot read.
 
 use std::time::Duration;
@@ -9,15 +9,15 @@ use jiff::Timestamp;
 use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
 
-/// What steps aside for a change that waits. Each level includes those before it.
+/// What a waiting change preempts. Each level includes those before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
-    /// Nothing steps aside. The change runs before autoscaling's next operation.
+    /// Nothing is preempted. The change runs before autoscaling's next operation.
     #[default]
     Next,
-    /// An addition by autoscaling steps aside.
+    /// An addition by autoscaling is preempted.
     Now,
-    /// A release steps aside, as does an addition by autoscaling.
+    /// A release is preempted, and so is an addition by autoscaling.
     Rollback,
 }
 

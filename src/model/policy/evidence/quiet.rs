@@ -41,7 +41,7 @@ impl Decision {
         }
 
         // The end of a series is unknown.
-        if observation.series_hold(spec).is_some() {
+        if observation.reservation(spec).is_some() {
             return None;
         }
 

@@ -102,7 +102,7 @@ pub(crate) fn decide_after(
         Some(trial) => follow_trial(trial, recommendation, observation),
         None => recommendation,
     };
-    if diagnosis.series_hold.is_some() && recommendation.shrinks_for_load(current, policy) {
+    if diagnosis.reservation.is_some() && recommendation.shrinks_for_load(current, policy) {
         recommendation = Recommendation::resize(current, current, recommendation.reason);
     }
 
@@ -635,7 +635,7 @@ pub(crate) fn refusals_down(
     }
     found.extend(Refusal::of_drains(observation, spec));
     if observation.lock().is_none() {
-        found.extend(Refusal::of_held_clone(observation, spec));
+        found.extend(Refusal::of_reserved_clone(observation, spec));
     }
 
     if *reason == Reason::Calm && clone.is_some_and(Member::serves) {

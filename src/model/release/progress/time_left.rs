@@ -70,7 +70,7 @@ impl Rollout<'_> {
     fn is_waiting_indefinitely(&self) -> bool {
         matches!(
             next_paced_step(self.observation, self.spec, self.policy, None),
-            PacedStep::Held(_)
+            PacedStep::Postponed(_)
                 | PacedStep::Go(
                     NextStep::Blocked(_)
                         | NextStep::Wait(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))

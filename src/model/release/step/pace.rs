@@ -32,20 +32,20 @@ pub(crate) enum PacedStep {
     Go(NextStep),
     /// The cluster is too busy, but the release does not wait for that to end.
     Forced(StepAction, RemainingLoad),
-    Held(LoadHold),
+    Postponed(LoadWait),
 }
 
 /// A wait for less load.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct LoadHold {
-    held: HeldStep,
+pub(crate) struct LoadWait {
+    postponed: PostponedStep,
     time_left: Duration,
     /// Whether a clone could be added, and no machine is going to do that.
     awaits_person: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum HeldStep {
+enum PostponedStep {
     /// The responses are bad, but the load explains that.
     Verdict { end: CanaryEnd },
     /// These droplets have been replaced, and the first of them would leave this load behind.
@@ -74,7 +74,7 @@ pub(crate) fn next_paced_step(
         // Requests fail until a rollback has ended, so it never waits.
         (NextStep::Do(action), Some(rollout)) if !rollout.is_rolling_back() => rollout.pace(action),
         (step @ NextStep::Wait(Waiting::Verdict | Waiting::Doubt(_)), Some(rollout)) => {
-            rollout.hold_of_verdict().map_or(PacedStep::Go(step), PacedStep::Held)
+            rollout.hold_of_verdict().map_or(PacedStep::Go(step), PacedStep::Postponed)
         }
         (step, _) => PacedStep::Go(step),
     }
@@ -89,21 +89,21 @@ impl PacedStep {
                 let step = NextStep::Do(action.clone()).describe(observation, spec);
                 format!("{step}. The release goes on one droplet at a time, because {load}")
             }
-            Self::Held(hold) => hold.describe(observation),
+            Self::Postponed(wait) => wait.describe(observation),
         }
     }
 }
 
-/// `NextStep` is released and has no variant for a hold, so a hold is reported as a wait.
+/// `NextStep` is released and has no variant for a postponed step, so that is reported as one of its waits.
 impl From<PacedStep> for NextStep {
     fn from(paced: PacedStep) -> Self {
         match paced {
             PacedStep::Go(step) => step,
             PacedStep::Forced(action, _) => Self::Do(action),
-            PacedStep::Held(hold) => match hold.held {
-                HeldStep::Verdict { .. } => Self::Wait(Waiting::Verdict),
-                HeldStep::Departure { droplets, .. }
-                | HeldStep::DepartureInOverload { droplets } => {
+            PacedStep::Postponed(wait) => match wait.postponed {
+                PostponedStep::Verdict { .. } => Self::Wait(Waiting::Verdict),
+                PostponedStep::Departure { droplets, .. }
+                | PostponedStep::DepartureInOverload { droplets } => {
                     Self::Wait(Waiting::Removal(droplets))
                 }
             },
@@ -111,11 +111,11 @@ impl From<PacedStep> for NextStep {
     }
 }
 
-impl LoadHold {
+impl LoadWait {
     pub fn describe(&self, observation: &Observation) -> String {
         let time_left = format_time_left(self.time_left);
-        let mut text = match &self.held {
-            HeldStep::Verdict { end } => {
+        let mut text = match &self.postponed {
+            PostponedStep::Verdict { end } => {
                 let end = match end {
                     CanaryEnd::NotChecked => "its trial ends as not checked",
                     CanaryEnd::Withdrawn => "the release is withdrawn",
@@ -123,12 +123,12 @@ impl LoadHold {
                 };
                 format!("Waiting for less load before judging the version. In {time_left}, {end}")
             }
-            HeldStep::Departure { droplets, load } => format!(
+            PostponedStep::Departure { droplets, load } => format!(
                 "Waiting for less load before taking out {}: {load}. In {time_left}, the release \
                  goes on anyway",
                 droplet_names(droplets, observation),
             ),
-            HeldStep::DepartureInOverload { droplets } => format!(
+            PostponedStep::DepartureInOverload { droplets } => format!(
                 "Waiting for less load before taking out {}: requests queue and fail. In \
                  {time_left}, the release goes on anyway",
                 droplet_names(droplets, observation),
@@ -142,12 +142,12 @@ impl LoadHold {
 }
 
 impl Rollout<'_> {
-    fn hold(&self, held: HeldStep, time_left: Duration) -> LoadHold {
+    fn wait_for_load(&self, postponed: PostponedStep, time_left: Duration) -> LoadWait {
         let awaits_person = self.observation.scaled_by().is_none() && self.room(LASTING).is_ok();
-        LoadHold { held, time_left, awaits_person }
+        LoadWait { postponed, time_left, awaits_person }
     }
 
-    fn hold_of_verdict(&self) -> Option<LoadHold> {
+    fn hold_of_verdict(&self) -> Option<LoadWait> {
         let samples = self.sorted_samples();
         let is_waited_for =
             self.is_at_canary() || matches!(self.evidence(), ResponseVerdict::Doubt(_));
@@ -161,8 +161,8 @@ impl Rollout<'_> {
         } else {
             CanaryEnd::Withdrawn
         };
-        let held = HeldStep::Verdict { end };
-        Some(self.hold(held, self.duration_of_steps(samples.steps_left_to_wait())))
+        let postponed = PostponedStep::Verdict { end };
+        Some(self.wait_for_load(postponed, self.duration_of_steps(samples.steps_left_to_wait())))
     }
 
     fn pace(&self, action: StepAction) -> PacedStep {
@@ -186,8 +186,8 @@ impl Rollout<'_> {
         leaving: &[DropletId],
         depart: fn(Vec<DropletId>) -> StepAction,
     ) -> PacedStep {
-        if let Some(hold) = self.hold_in_overload(leaving) {
-            return PacedStep::Held(hold);
+        if let Some(wait) = self.wait_in_overload(leaving) {
+            return PacedStep::Postponed(wait);
         }
         let spared = self.spared(leaving);
         if !spared.is_empty() {
@@ -202,8 +202,8 @@ impl Rollout<'_> {
             || self.usage_at_start().is_some_and(|percent| percent >= OVERLOADED_PERCENT);
         let time_left = self.time_left_to_wait();
         if !was_busy && !time_left.is_zero() {
-            let held = HeldStep::Departure { droplets: leaving.to_vec(), load };
-            return PacedStep::Held(self.hold(held, time_left));
+            let postponed = PostponedStep::Departure { droplets: leaving.to_vec(), load };
+            return PacedStep::Postponed(self.wait_for_load(postponed, time_left));
         }
 
         // The load needs the new droplets too, so they stay. One place is enough for swapping.
@@ -219,7 +219,7 @@ impl Rollout<'_> {
     }
 
     /// Delays a removal while requests queue and fail although the CPU usage looks fine.
-    fn hold_in_overload(&self, leaving: &[DropletId]) -> Option<LoadHold> {
+    fn wait_in_overload(&self, leaving: &[DropletId]) -> Option<LoadWait> {
         // A droplet that fails its check in an overload soon serves again, so it is needed too.
         let is_needed = |id: &DropletId| {
             let member = self.observation.member(*id);
@@ -235,7 +235,10 @@ impl Rollout<'_> {
         if time_left.is_zero() {
             return None;
         }
-        Some(self.hold(HeldStep::DepartureInOverload { droplets: leaving.to_vec() }, time_left))
+        Some(self.wait_for_load(
+            PostponedStep::DepartureInOverload { droplets: leaving.to_vec() },
+            time_left,
+        ))
     }
 
     /// Returns those of the droplets that may leave now.

@@ -133,7 +133,7 @@ fn plan(
     let is_checked = spec.has_load_balancer() || spec.has_own_checks();
     let promise = if is_checked { ", each healthy again before the next" } else { "" };
     plan.text.prepend(format!("One at a time{promise}:"));
-    plan.add_hold();
+    plan.add_reservation();
     for droplet in &series.skipped {
         plan.warnings.push(format!("{} is skipped: it {}", droplet.name, droplet.reason));
     }

@@ -154,7 +154,7 @@ impl<'a> RollingCommand<'a> {
         let roll = async |driver: &mut Driver<'_>| {
             // The output of the command follows, so the step of an addition ends here.
             self.console.close_board(StepEnd::Done);
-            match driver.roll_series(&self.batches).await {
+            match driver.roll_batches(&self.batches).await {
                 Ok(()) => Ok(None),
                 Err(DriverError::Interrupted) => Ok(Some(INTERRUPTED.to_owned())),
                 Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),

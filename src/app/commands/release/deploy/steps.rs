@@ -200,7 +200,7 @@ impl<'a> ReleaseSteps<'a> {
                 show_droplets(board, observation);
             }
             // The driver only reports a hold every few minutes, but its numbers change sooner.
-            if let PacedStep::Held(hold) = &step {
+            if let PacedStep::Postponed(hold) = &step {
                 board.set_status(&self.session.command_flags.complete(&hold.describe(observation)));
             }
         });

@@ -299,7 +299,7 @@ impl ClusterTask<'_> {
     }
 
     /// Counts and logs an operation that has ended. A queue worker's two-part removal counts once.
-    pub(super) fn record_end(&mut self, operation: &OperationState, has_stepped_aside: bool) {
+    pub(super) fn record_end(&mut self, operation: &OperationState, was_preempted: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
             Outcome::Done(_) => operation.kind.id() != Kind::RemoveIdle,
@@ -313,8 +313,8 @@ impl ClusterTask<'_> {
         }
 
         let mut kind = self.logged_kind(operation, &outcome);
-        if kind.id() == Kind::Up && has_stepped_aside && !operation.on_their_way().is_empty() {
-            kind = OperationKind::STEP_ASIDE;
+        if kind.id() == Kind::Up && was_preempted && !operation.on_their_way().is_empty() {
+            kind = OperationKind::PREEMPTED;
         }
         if kind.id() == Kind::Deploy && !outcome.is_done() {
             self.changes.is_release_own = false;
@@ -360,7 +360,7 @@ impl ClusterTask<'_> {
         if end.was_taken_back() {
             self.record_taken_back(end);
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
-            self.record_end(&end.state, end.has_stepped_aside);
+            self.record_end(&end.state, end.was_preempted);
         }
         let had_resize = self.inbox.resize.get().is_some();
         self.handle_progress(end.state.clone());

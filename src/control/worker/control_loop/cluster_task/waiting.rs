@@ -1,5 +1,5 @@
 //! Connects the queue of confirmed changes to the cluster: tells it what has happened, and carries out
-//! its answers. While a change waits, this asks the operation that runs here to step aside, or tells
+//! its answers. While a change waits, this preempts the operation that runs here, or tells
 //! other machines that a person waits.
 
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::control::worker::control_loop::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::runner::Cancellation;
-use crate::control::worker::driver::hold::{HoldKind, HoldWriter};
+use crate::control::worker::driver::renewed_tag::{RenewedTag, TagKind};
 use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
 use crate::model::policy::{Warning, Warnings};
@@ -275,21 +275,21 @@ impl ClusterTask<'_> {
             && !is_written
             && let Some(base) = base
         {
-            let guard = self.write_hold(base, urgency);
+            let guard = self.write_waiting_tag(base, urgency);
             self.inbox.waiting_tag = Some((guard, urgency));
         }
     }
 
     /// Writes the tag of a waiting person, and keeps it until the guard is dropped. The task keeps
     /// the state's publisher alive, so that a stop waits until the tag is deleted.
-    fn write_hold(&self, base: DropletId, urgency: Urgency) -> DropGuard {
+    fn write_waiting_tag(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
-        let kind = HoldKind::WaitingPerson(urgency);
-        let hold = HoldWriter::new(kind, &self.runner, base, shared.stopped.clone());
+        let kind = TagKind::WaitingPerson(urgency);
+        let waiting_tag = RenewedTag::new(kind, &self.runner, base, shared.stopped.clone());
         let ended: CancellationToken = shared.stopped.child_token();
         let guard = ended.clone().drop_guard();
         tokio::spawn(async move {
-            hold.during(ended.cancelled()).await;
+            waiting_tag.during(ended.cancelled()).await;
             drop(shared);
         });
         guard

@@ -5,7 +5,7 @@ use super::adjust::{Adjustment, Basis, needed_now};
 use super::spread::{Burden, Busiest, Spread};
 use super::visitors::{Limit, VisitorTrial};
 use super::{LoadDiagnosis, LoadSource, TrialStep};
-use crate::model::cluster::{DropletId, Metric, SeriesHold};
+use crate::model::cluster::{DropletId, Metric, Reservation};
 use crate::model::policy::rule::forecast::planned_limit;
 use crate::model::policy::{
     Decision, ForecastMode, Hold, HoldCause, HoldEnd, Policy, Reason, ScalingAction,
@@ -157,7 +157,7 @@ impl LoadDiagnosis {
         if self.errored_balancer.is_some() {
             return Some(Hold::new(HoldCause::ErroredBalancer, HoldEnd::Open));
         }
-        if self.series_hold.is_some() {
+        if self.reservation.is_some() {
             return Some(Hold::new(HoldCause::Command, HoldEnd::Open));
         }
         if let Some(harm) = &self.visitors.harm
@@ -172,12 +172,12 @@ impl LoadDiagnosis {
     }
 
     /// Returns the hold of a series if it keeps droplets that the load does not need.
-    pub fn deciding_hold(&self, decision: &Decision) -> Option<&SeriesHold> {
+    pub fn deciding_hold(&self, decision: &Decision) -> Option<&Reservation> {
         let needed = needed_now(&decision.rules, decision.current)?.max(self.min_droplets);
         let is_kept = decision.wanted == ScalingAction::NoChange
             && decision.reason.can_be_low_load()
             && needed < decision.current;
-        if is_kept { self.series_hold.as_ref() } else { None }
+        if is_kept { self.reservation.as_ref() } else { None }
     }
 
     /// Returns the adjustment that is the reason for a decision. One that has only made a change

@@ -61,8 +61,8 @@ pub(crate) use visitors::{
 };
 
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, Sample,
-    ScalingRecord, Series, SeriesHold, elapsed,
+    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, Reservation,
+    Sample, ScalingRecord, Series, elapsed,
 };
 use crate::model::policy::{Decision, Policy, ScalingAction};
 
@@ -137,7 +137,7 @@ pub(crate) struct LoadDiagnosis {
     pub health_trial: Option<HealthTrial>,
     pub metric_trials: Vec<MetricTrial>,
     /// The hold of a running series, during which a low load does not mean that a droplet is spare.
-    pub series_hold: Option<SeriesHold>,
+    pub reservation: Option<Reservation>,
 }
 
 /// The inputs of a diagnosis.
@@ -209,7 +209,7 @@ pub(crate) fn diagnose(
         errored_balancer: observation.errored_balancer().cloned(),
         health_trial,
         metric_trials: MetricTrial::find_all(evidence),
-        series_hold: observation.series_hold(spec),
+        reservation: observation.reservation(spec),
     }
 }
 

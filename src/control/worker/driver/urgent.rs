@@ -1,9 +1,9 @@
-//! Both sides of an addition that steps aside: the person who asks for that, and the round of
+//! Both sides of a preemption: the person who asks for it, and the round of
 //! autoscaling that continues afterwards.
 
 use std::mem;
 
-use super::hold::{HoldKind, HoldWriter};
+use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Situation};
 use crate::control::scaling::Change;
@@ -36,11 +36,11 @@ impl Driver<'_> {
         }
 
         let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
-        let kind = HoldKind::WaitingPerson(change.urgency());
-        let hold = HoldWriter::new(kind, &self.controller.runner(), base, self.stop.clone());
-        // End the hold with the lock, because its tag would also keep new clones from joining.
-        self.unlocked = hold.ended.clone();
-        hold.during(self.take_next_turn(goal, change)).await
+        let kind = TagKind::WaitingPerson(change.urgency());
+        let waiting_tag = RenewedTag::new(kind, &self.controller.runner(), base, self.stop.clone());
+        // End the tag with the lock, because it would also keep new clones from joining.
+        self.unlocked = waiting_tag.ended.clone();
+        waiting_tag.during(self.take_next_turn(goal, change)).await
     }
 
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
@@ -92,7 +92,7 @@ impl Driver<'_> {
         self.sleep(self.observation.as_deref().map_or(step_poll, interval)).await
     }
 
-    /// Retries until the change gets the lock, which older versions can take in spite of the hold.
+    /// Retries until the change gets the lock, which older versions can take in spite of the tag.
     async fn take_next_turn(&mut self, goal: &Goal, change: &Change) -> Result<(), DriverError> {
         let text = if change.is_rollback() {
             "Waiting for the running operation to step aside, or to end"
@@ -136,7 +136,7 @@ impl Driver<'_> {
     }
 
     /// Finishes the clones of the last operation, and gives it their result.
-    pub(super) async fn resume_after_stepping_aside(&mut self) -> Result<(), DriverError> {
+    pub(super) async fn resume_after_preemption(&mut self) -> Result<(), DriverError> {
         let Some(mut addition) = self.attempts.operations.pop() else { return Ok(()) };
         let earlier = mem::take(&mut self.attempts);
         let end = self.follow(&Goal::Resume(addition.on_their_way())).await;

@@ -1,13 +1,14 @@
-//! Lets autoscaling's addition step aside for a person. Nearly all of its time goes into two waits,
-//! for DigitalOcean's creation and for the health check. Once every clone is in one of them, the
-//! operation hands its clones over as if they were slow, and ends. A release does the same, but only
-//! for a rollback. An addition also steps aside for a clone of an earlier one that is ready to join.
+//! Lets a person preempt autoscaling's addition, which messages call "stepping aside". Nearly all of an
+//! addition's time goes into two waits, for DigitalOcean's creation and for the health check. Once
+//! every clone is in one of them, the operation hands its clones over as if they were slow, and ends.
+//! A clone of an earlier addition that is ready to join also preempts it, and a rollback preempts a
+//! release.
 //!
-//! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
+//! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::urgent`,
 //! with a `WaitingPerson` tag, and the interface in `worker::control_loop::cluster_task::waiting`. Afterwards, a
 //! recovery continues each clone from its `Handover`. That recovery needs the lock, and so does a new
 //! addition. So `attach` and `power-on` give it up before they wait for their droplet, and only leave a
-//! `SeriesHold` on their droplet.
+//! `Reservation` on their droplet.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -24,7 +25,7 @@ use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::{Kind, Origin};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    DropletId, Observation, SeriesHold, Stage, Urgency, WaitingPerson, elapsed, parse_replaces,
+    DropletId, Observation, Reservation, Stage, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -50,7 +51,7 @@ impl UrgentChange {
     }
 }
 
-/// For whom an operation steps aside.
+/// Who preempts an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Waiter {
     Person,
@@ -59,12 +60,12 @@ enum Waiter {
 }
 
 #[derive(Default)]
-pub struct Aside {
+pub struct Preemption {
     /// The droplets that are in a wait that a later operation can continue, by their position.
     waiting: Mutex<BTreeMap<usize, DropletId>>,
-    /// Set once the operation steps aside.
-    made_for: watch::Sender<Option<Waiter>>,
-    /// The urgency that makes the operation step aside. Unset if it never does.
+    /// Set once the operation is preempted.
+    waiter: watch::Sender<Option<Waiter>>,
+    /// The urgency that preempts the operation. Unset if nothing does.
     needed_urgency: OnceLock<Urgency>,
     /// Set once the operation has tried to give up the lock, which all of its droplets wait for.
     unlocking: OnceCell<()>,
@@ -72,16 +73,16 @@ pub struct Aside {
     pub(super) only_waits: CancellationToken,
     /// The tags that keep scale-downs away from the operation's droplets while it has no lock, with
     /// the newest one last.
-    hold_tags: Mutex<Vec<String>>,
+    reservation_tags: Mutex<Vec<String>>,
 }
 
-impl Aside {
+impl Preemption {
     pub fn has_begun(&self) -> bool {
-        self.made_for.borrow().is_some()
+        self.waiter.borrow().is_some()
     }
 
     pub fn is_for_person(&self) -> bool {
-        *self.made_for.borrow() == Some(Waiter::Person)
+        *self.waiter.borrow() == Some(Waiter::Person)
     }
 
     pub fn has_given_up_lock(&self) -> bool {
@@ -90,20 +91,20 @@ impl Aside {
 }
 
 impl DropletWork<'_> {
-    /// Runs a wait that changes nothing, until the operation steps aside.
-    pub(super) async fn unless_stepping_aside<T>(
+    /// Runs a wait that changes nothing, until the operation is preempted.
+    pub(super) async fn unless_preempted<T>(
         &self,
         droplet: DropletId,
         wait: impl Future<Output = Result<T, OperationError>>,
     ) -> Result<T, OperationError> {
-        let Aside { waiting, made_for, .. } = &self.run.aside;
-        let mut made_for = made_for.subscribe();
+        let Preemption { waiting, waiter, .. } = &self.run.preemption;
+        let mut waiter = waiter.subscribe();
 
         lock(waiting).insert(self.index, droplet);
         let result = tokio::select! {
             biased;
-            _ = made_for.wait_for(Option::is_some) => {
-                Err(OperationError::Outdated(Outdated::SteppedAside))
+            _ = waiter.wait_for(Option::is_some) => {
+                Err(OperationError::Outdated(Outdated::Preempted))
             }
             result = wait => result,
         };
@@ -113,43 +114,44 @@ impl DropletWork<'_> {
 }
 
 impl Run {
-    /// Gives up the lock, and leaves a hold instead. If that cannot be written, the lock stays, unless
+    /// Gives up the lock, and leaves a reservation instead. If that cannot be written, the lock stays, unless
     /// new clones need it to join. The operation may only read afterwards.
     pub(super) async fn unlock(&self) {
         let unlock = || async {
             let has_new_clones =
                 self.last_observation().await.is_some_and(|it| it.is_trying_clone());
-            let is_held = self.renew_hold().await;
-            if is_held || has_new_clones {
+            let is_reserved = self.renew_reservation().await;
+            if is_reserved || has_new_clones {
                 self.start().noting_delay(self.cloud.settle_load_balancer()).await;
-                self.aside.only_waits.cancel();
+                self.preemption.only_waits.cancel();
             }
         };
-        self.aside.unlocking.get_or_init(unlock).await;
+        self.preemption.unlocking.get_or_init(unlock).await;
     }
 
     /// Keeps autoscaling from scaling down for the next minutes. Returns false if that has failed.
-    pub(super) async fn renew_hold(&self) -> bool {
-        let hold = SeriesHold::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
-        let tag = hold.tag(&self.spec.clone_prefix);
+    pub(super) async fn renew_reservation(&self) -> bool {
+        let reservation =
+            Reservation::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
+        let tag = reservation.tag(&self.spec.clone_prefix);
         let droplets: Vec<DropletId> = lock(&self.state).droplets().collect();
-        lock(&self.aside.hold_tags).push(tag.clone());
+        lock(&self.preemption.reservation_tags).push(tag.clone());
 
         let mut is_written = true;
         for id in droplets {
             is_written &= self.attempt(self.cloud.add_tag(&tag, id)).await;
         }
         if is_written {
-            self.delete_hold_tags(Some(&tag)).await;
+            self.delete_reservation_tags(Some(&tag)).await;
         }
         is_written
     }
 
-    pub async fn delete_hold_tags(&self, except: Option<&String>) {
-        let tags = lock(&self.aside.hold_tags).clone();
+    pub async fn delete_reservation_tags(&self, except: Option<&String>) {
+        let tags = lock(&self.preemption.reservation_tags).clone();
         for tag in tags.iter().filter(|tag| Some(*tag) != except) {
             self.attempt(self.cloud.delete_tag(tag)).await;
-            lock(&self.aside.hold_tags).retain(|other| other != tag);
+            lock(&self.preemption.reservation_tags).retain(|other| other != tag);
         }
     }
 
@@ -162,7 +164,7 @@ impl Run {
         Ok(())
     }
 
-    /// Decides for whom the operation steps aside, once it has the lock. A step of a release, or the
+    /// Decides who may preempt the operation, once it has the lock. A step of a release, or the
     /// recovery of one, is refused if a rollback already waits.
     pub(super) fn choose_precedence(
         &self,
@@ -175,13 +177,13 @@ impl Run {
         let is_of_release = kind == Kind::Replace || (kind == Kind::Recover && has_successor);
 
         if is_of_release {
-            // The steps of a rollback never step aside.
+            // The steps of a rollback are never preempted.
             if observation.is_trying_version() && self.operation.origin != Origin::Program {
                 self.give_turn(Urgency::Rollback, base_tags)?;
-                let _ = self.aside.needed_urgency.set(Urgency::Rollback);
+                let _ = self.preemption.needed_urgency.set(Urgency::Rollback);
             }
         } else if matches!(kind, Kind::Up | Kind::Recover) && self.operation.gives_way() {
-            let _ = self.aside.needed_urgency.set(Urgency::Now);
+            let _ = self.preemption.needed_urgency.set(Urgency::Now);
         }
         Ok(())
     }
@@ -198,21 +200,21 @@ impl Run {
         }
     }
 
-    /// Runs the work of an operation, and lets it step aside when others need the lock.
+    /// Runs the work of an operation, and preempts it when others need the lock.
     pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
         if !matches!(self.operation.kind().id(), Kind::Up | Kind::Recover | Kind::Replace) {
             return work.await;
         }
 
-        let step_aside = async {
+        let preempt = async {
             let waiter = self.wait_until_lock_is_needed().await;
-            self.aside.made_for.send_replace(Some(waiter));
+            self.preemption.waiter.send_replace(Some(waiter));
             pending().await
         };
         tokio::select! {
             biased;
             result = work => result,
-            result = Box::pin(step_aside) => result,
+            result = Box::pin(preempt) => result,
         }
     }
 
@@ -220,12 +222,12 @@ impl Run {
     async fn wait_until_lock_is_needed(&self) -> Waiter {
         let step_poll = self.spec.timing.step_poll;
         loop {
-            // Until the operation has the lock, it is not known for whom it steps aside.
-            let needed = self.aside.needed_urgency.get().copied().unwrap_or(Urgency::Rollback);
+            // Until the operation has the lock, it is not known who may preempt it.
+            let needed = self.preemption.needed_urgency.get().copied().unwrap_or(Urgency::Rollback);
             let waits_here =
                 self.steering.urgent.waits_within(needed, step_poll * READ_POLLS).await;
             let (Some(&needed), Some(clones)) =
-                (self.aside.needed_urgency.get(), self.clones_in_waits())
+                (self.preemption.needed_urgency.get(), self.clones_in_waits())
             else {
                 sleep(PROGRESS_CHECK_INTERVAL).await;
                 continue;
@@ -250,7 +252,7 @@ impl Run {
     /// Returns the clones that have no result yet, unless one of them does more than wait.
     fn clones_in_waits(&self) -> Option<Vec<DropletId>> {
         let open = lock(&self.state).clones.iter().filter(|it| it.outcome.is_none()).count();
-        let waiting: Vec<DropletId> = lock(&self.aside.waiting).values().copied().collect();
+        let waiting: Vec<DropletId> = lock(&self.preemption.waiting).values().copied().collect();
         let do_all_wait = open > 0 && open == waiting.len();
         do_all_wait.then_some(waiting)
     }

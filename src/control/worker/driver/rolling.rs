@@ -12,7 +12,7 @@ const MAX_ATTEMPTS: u32 = 5;
 
 impl Driver<'_> {
     /// Runs a task on one batch of droplets after another, until one fails.
-    pub async fn roll_series(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
+    pub async fn roll_batches(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
         // Like a single reboot, a single droplet is the user's decision, and does not wait.
         if let [batch] = batches
             && batch.droplets.len() == 1
@@ -23,8 +23,8 @@ impl Driver<'_> {
             return Ok(());
         }
 
-        let hold = self.prepare_hold().await?;
-        hold.during(self.roll_each(batches)).await
+        let reservation = self.prepare_reservation().await?;
+        reservation.during(self.roll_each(batches)).await
     }
 
     async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {

@@ -1,4 +1,4 @@
-//! The hold of a series. Between two steps the lock is free, and autoscaling would remove the
+//! The reservation that a series leaves on droplets. Between two steps the lock is free, and autoscaling would remove the
 //! droplet that the next step needs to spare. Earlier releases ignore the tag.
 
 use std::collections::BTreeSet;
@@ -14,15 +14,15 @@ use crate::model::cluster::{
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
 /// runs. `attach` and `power-on` also write one while they wait without the lock.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SeriesHold {
+pub(crate) struct Reservation {
     pub until: Timestamp,
     /// Keeps the tags of two series apart.
     pub nonce: Nonce,
     pub host: String,
 }
 
-impl SeriesHold {
-    /// How long a hold outlives a series that was killed, at most.
+impl Reservation {
+    /// How long a reservation outlives a series that was killed, at most.
     pub const LIFETIME: Duration = Duration::from_secs(5 * 60);
 
     pub fn new(now: Timestamp, nonce: Nonce, host: &str) -> Self {
@@ -43,14 +43,14 @@ impl SeriesHold {
         format!("dropscale-series:{prefix}:{}:{nonce}:{host}", until.as_second())
     }
 
-    /// Returns true until the hold ends, unless its end is so far away that a clock was wrong.
+    /// Returns true until the reservation ends, unless its end is so far away that a clock was wrong.
     pub fn applies(&self, now: Timestamp) -> bool {
         self.until > now && elapsed(now, self.until) <= Self::LIFETIME * 2
     }
 
     pub fn of_droplet(droplet: &Droplet, spec: &ClusterSpec) -> impl Iterator<Item = Self> {
         droplet.tags.iter().filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
-            TagValue::SeriesHold(hold) => Some(hold),
+            TagValue::Reservation(reservation) => Some(reservation),
             _ => None,
         })
     }
@@ -65,7 +65,7 @@ impl SeriesHold {
         format!("Waiting for another command that works on {clone}{}", self.whereabouts(now))
     }
 
-    /// Says where the series runs, and when its hold ends in case the series was killed.
+    /// Says where the series runs, and when its reservation ends in case the series was killed.
     fn whereabouts(&self, now: Timestamp) -> String {
         let place = if self.host.is_empty() { String::new() } else { format!(" on {}", self.host) };
         let minutes = elapsed(now, self.until).as_secs().div_ceil(60).max(1);
@@ -74,22 +74,22 @@ impl SeriesHold {
 }
 
 impl Observation {
-    /// Returns the holds on the cluster's droplets, including those that have ended.
-    pub(crate) fn series_holds(&self, spec: &ClusterSpec) -> BTreeSet<SeriesHold> {
-        self.members.iter().flat_map(|it| SeriesHold::of_droplet(&it.droplet, spec)).collect()
+    /// Returns the reservations on the cluster's droplets, including those that have ended.
+    pub(crate) fn reservations(&self, spec: &ClusterSpec) -> BTreeSet<Reservation> {
+        self.members.iter().flat_map(|it| Reservation::of_droplet(&it.droplet, spec)).collect()
     }
 
-    /// Returns the hold of a command that works on a clone. Until it ends, clones are only removed by name:
-    /// the held one must stay, and no other one may leave in its place.
-    pub(crate) fn hold_on_clone(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
-        // A replaced queue worker keeps its hold while it finishes its jobs, which can take hours.
+    /// Returns the reservation of a command that works on a clone. Until it ends, clones are only removed by name:
+    /// the reserved one must stay, and no other one may leave in its place.
+    pub(crate) fn reservation_on_clone(&self, spec: &ClusterSpec) -> Option<Reservation> {
+        // A replaced queue worker keeps its reservation while it finishes its jobs, which can take hours.
         let clones = self.members.iter().filter(|it| it.role == Role::Clone && !it.is_draining());
-        let holds = clones.flat_map(|clone| SeriesHold::of_droplet(&clone.droplet, spec));
-        holds.filter(|hold| hold.applies(self.at)).max()
+        let reservations = clones.flat_map(|clone| Reservation::of_droplet(&clone.droplet, spec));
+        reservations.filter(|reservation| reservation.applies(self.at)).max()
     }
 
-    /// Returns the hold that applies now: of several, the one that ends last.
-    pub(crate) fn series_hold(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
-        self.series_holds(spec).into_iter().filter(|hold| hold.applies(self.at)).max()
+    /// Returns the reservation that applies now: of several, the one that ends last.
+    pub(crate) fn reservation(&self, spec: &ClusterSpec) -> Option<Reservation> {
+        self.reservations(spec).into_iter().filter(|reservation| reservation.applies(self.at)).max()
     }
 }

@@ -1,6 +1,5 @@
-//! Holds autoscaling back: from scaling down while a series runs, or from any operation while a
-//! person waits for the lock. A hold is a tag that is renewed in the background, so it expires if this
-//! process dies.
+//! Keeps a tag alive while work goes on: the reservation of a series, or the tag of a person who waits
+//! for the lock. The tag is renewed in the background, so it expires if this process dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use super::{Driver, DriverError, unless_overdue};
 use crate::control::scaling::host_name;
 use crate::control::worker::controller::runner::OperationRunner;
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold, Urgency, WaitingPerson};
+use crate::model::cluster::{ClusterSpec, DropletId, Nonce, Reservation, Urgency, WaitingPerson};
 use crate::model::policy::Refusal;
 
 const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -20,31 +19,31 @@ const RETRY_AFTER: Duration = Duration::from_secs(15);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
-pub enum HoldKind {
-    Series,
+pub enum TagKind {
+    Reservation,
     WaitingPerson(Urgency),
 }
 
-impl HoldKind {
-    /// Returns when to renew the hold: early enough to allow for retries and for stale lists.
+impl TagKind {
+    /// Returns when to renew the tag: early enough to allow for retries and for stale lists.
     fn time_to_renewal(self) -> Duration {
         match self {
-            Self::Series => SeriesHold::LIFETIME / 3,
+            Self::Reservation => Reservation::LIFETIME / 3,
             Self::WaitingPerson(_) => WaitingPerson::LIFETIME / 3,
         }
     }
 
     fn purpose(self) -> &'static str {
         match self {
-            Self::Series => "keep autoscaling from scaling down during the series",
+            Self::Reservation => "keep autoscaling from scaling down during the series",
             Self::WaitingPerson(_) => "ask autoscaling to let this change go first",
         }
     }
 }
 
-/// Writes and renews the hold of this process.
-pub(crate) struct HoldWriter {
-    kind: HoldKind,
+/// Writes and renews the tag of this process.
+pub(crate) struct RenewedTag {
+    kind: TagKind,
     cloud: Arc<dyn DynCloud>,
     spec: Arc<ClusterSpec>,
     base: DropletId,
@@ -52,7 +51,7 @@ pub(crate) struct HoldWriter {
     clone: Option<DropletId>,
     pub nonce: Nonce,
     stop: CancellationToken,
-    /// Ends the hold, even if its work goes on.
+    /// Ends the tag, even if its work goes on.
     pub ended: CancellationToken,
     /// The tags that may exist, oldest first.
     tags: Vec<String>,
@@ -60,8 +59,8 @@ pub(crate) struct HoldWriter {
 }
 
 impl Driver<'_> {
-    /// Returns a hold that is not written yet.
-    pub async fn prepare_hold(&mut self) -> Result<HoldWriter, DriverError> {
+    /// Returns a reservation that is not written yet.
+    pub async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
         let observation = loop {
             if let Some(observation) = self.read_droplets().await? {
                 break observation;
@@ -70,14 +69,14 @@ impl Driver<'_> {
         observation.require_known_tags().map_err(Refusal::from)?;
         let base = observation.require_base(&self.controller.spec).map_err(Refusal::from)?;
         let runner = self.controller.runner();
-        Ok(HoldWriter::new(HoldKind::Series, &runner, base.droplet.id, self.stop.clone()))
+        Ok(RenewedTag::new(TagKind::Reservation, &runner, base.droplet.id, self.stop.clone()))
     }
 }
 
-impl HoldWriter {
-    /// Returns a hold that is not written yet.
+impl RenewedTag {
+    /// Returns a tag that is not written yet.
     pub fn new(
-        kind: HoldKind,
+        kind: TagKind,
         runner: &OperationRunner,
         base: DropletId,
         stop: CancellationToken,
@@ -100,7 +99,7 @@ impl HoldWriter {
         Self { clone: Some(clone), ..self }
     }
 
-    /// Keeps the hold while `work` runs. The work continues if the tag cannot be written, because
+    /// Keeps the tag while `work` runs. The work continues if the tag cannot be written, because
     /// each of its steps takes the lock and checks the minimum anyway.
     pub async fn during<T>(mut self, work: impl Future<Output = T>) -> T {
         let stop = self.stop.clone();
@@ -160,12 +159,14 @@ impl HoldWriter {
         let waiting =
             |urgency| WaitingPerson::new(now, urgency, self.nonce.clone(), &host).tag(prefix);
         match self.kind {
-            HoldKind::Series => vec![SeriesHold::new(now, self.nonce.clone(), &host).tag(prefix)],
-            // Version 0.10.0 cannot read the tag of a rollback, but its addition has to step aside.
-            HoldKind::WaitingPerson(Urgency::Rollback) => {
+            TagKind::Reservation => {
+                vec![Reservation::new(now, self.nonce.clone(), &host).tag(prefix)]
+            }
+            // Version 0.10.0 cannot read the tag of a rollback, but its addition has to be preempted.
+            TagKind::WaitingPerson(Urgency::Rollback) => {
                 vec![waiting(Urgency::Rollback), waiting(Urgency::Now)]
             }
-            HoldKind::WaitingPerson(urgency) => vec![waiting(urgency)],
+            TagKind::WaitingPerson(urgency) => vec![waiting(urgency)],
         }
     }
 
