@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
-use dropscale::cluster::Lock;
+use dropscale::cluster::{Lock, Nonce};
 use dropscale::scaling::{Change, OperationState, Outcome, Selection};
 use dropscale::simulator::{ApiFault, Call, SimulatedCloud, TokioClock, World};
 use jiff::{SignedDuration, Timestamp};
+use tokio::time::sleep;
 
-use super::bench::{Bench, by_hand};
+use super::bench::{Bench, automatic, by_hand};
 use crate::sample::sample;
 
 const FAST: &str =
@@ -35,7 +36,7 @@ async fn a_long_operation_keeps_its_lock() {
     let begun = tokio::time::Instant::now();
     let others = async {
         loop {
-            tokio::time::sleep(Duration::from_secs(7)).await;
+            sleep(Duration::from_secs(7)).await;
             let cloud = bench.cloud(2);
             let other = bench
                 .scaler(&cloud)
@@ -121,9 +122,34 @@ async fn a_killed_controller_blocks_others_until_its_lock_expires() {
     assert!(died.is_err());
     let refused = bench.up().await;
     assert!(is_locked_out(&refused), "{refused:#?}");
-    tokio::time::sleep(Lock::LEASE + Duration::from_secs(1)).await;
+    sleep(Lock::LEASE + Duration::from_secs(1)).await;
     let up = bench.up().await;
     assert!(!is_locked_out(&up), "{up:#?}");
+}
+
+/// With late reads, a rival writes its lock before it can see ours, and withdraws it much later.
+#[tokio::test(start_paused = true)]
+async fn a_lock_that_has_lost_stops_no_addition() {
+    const LAG: Duration = Duration::from_secs(20);
+    for delay_s in sample(5, [6, 1, 3, 12, 19]) {
+        let bench = Bench::new(&format!("{FAST}\nconsistency.lag = '20s'"));
+        let rival = async {
+            while bench.world.with(|world| claims(world).is_empty()) {
+                sleep(Duration::from_millis(100)).await;
+            }
+            sleep(Duration::from_secs(delay_s)).await;
+            let tag = Lock::new(bench.clock.now(), Nonce::new(u64::MAX)).tag("web");
+            bench.tag_base(&tag);
+            sleep(LAG + Duration::from_secs(2)).await;
+            bench.world.with(|world| world.delete_tag(&tag).unwrap());
+        };
+
+        let cloud = bench.cloud(1);
+        let scaler = bench.scaler(&cloud);
+        let up = scaler.run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
+        let (up, ()) = tokio::join!(Box::pin(up), rival);
+        assert!(up.outcome.as_ref().is_some_and(Outcome::is_done), "{delay_s} s: {up:#?}");
+    }
 }
 
 /// A local clock that is changed.
@@ -144,14 +170,14 @@ async fn changing_the_local_clock_does_not_lose_the_lock() {
         let cloud = Arc::new(SimulatedCloud::new(bench.world.clone(), local).with_caller(1));
         let set = async {
             for wait_s in [130, 260, 390] {
-                tokio::time::sleep(Duration::from_secs(wait_s)).await;
+                sleep(Duration::from_secs(wait_s)).await;
                 clock.1.fetch_add(set_s, Ordering::Relaxed);
             }
             std::future::pending::<()>().await;
         };
         let is_held = async {
             loop {
-                tokio::time::sleep(Duration::from_secs(1)).await;
+                sleep(Duration::from_secs(1)).await;
                 let now = bench.clock.now();
                 let is_draining =
                     bench.traces().iter().any(|tag| tag.starts_with("dropscale:draining"));
@@ -215,7 +241,7 @@ async fn a_long_drain_continues_where_it_was_interrupted() {
             .scaler(&cloud)
             .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
             .await;
-        tokio::time::sleep(Duration::from_secs(30)).await;
+        sleep(Duration::from_secs(30)).await;
     }
     let took = begun.elapsed();
     assert!(took >= drain && took < drain + Lock::LEASE * 2, "{took:?} for a drain of {drain:?}");
@@ -226,7 +252,7 @@ async fn attaching_a_clone_repeatedly_does_not_lock_the_cluster_forever() {
     let bench = slow(1);
     let put_back = async {
         loop {
-            tokio::time::sleep(Duration::from_secs(20)).await;
+            sleep(Duration::from_secs(20)).await;
             bench.world.with(|world| {
                 let balancer = world.balancers().last().unwrap().id.clone();
                 let clone = world.droplets().find(|d| d.name == "web001").map(|d| d.id);

@@ -98,10 +98,9 @@ impl Run {
 
     /// Reads the cluster with the limits from the base droplet itself, because lists may be stale.
     async fn read_with_current_limits(&self) -> Result<Arc<Observation>, OperationError> {
-        let work = self.start();
-        let mut observation = work.read_cluster().await?;
+        let mut observation = self.read_with_lock().await?;
         if let Some(id) = self.base()
-            && let Some(base) = work.read_droplet(id).await?
+            && let Some(base) = self.start().read_droplet(id).await?
         {
             let limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base.tags);
             Arc::make_mut(&mut observation).limits = limits;

@@ -319,7 +319,7 @@ impl Run {
         if elapsed(observation.at, self.cloud.clock().now()) > self.spec.timing.step_poll {
             // The API was slow, so the cluster may have changed. Ignore the cooldown: this
             // operation has just started it.
-            observation = self.start().read_cluster().await?;
+            observation = self.read_with_lock().await?;
             planned =
                 self.plan(&observation, PlanOptions { force: true, ..self.plan_options() })?;
         }

@@ -55,7 +55,9 @@ impl Run {
         for tag in &observation.lost.restorable {
             start.tag(tag, base).await?;
         }
-        self.update_locks_and_limits(Arc::make_mut(&mut observation), base, &base_tags);
+        let corrected = Arc::make_mut(&mut observation);
+        self.drop_beaten_locks(corrected, base);
+        corrected.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base_tags);
         let planned = self.plan(&observation, self.plan_options())?;
 
         if let Some(tag) = observation.preparation_tag(&self.spec)
@@ -87,17 +89,20 @@ impl Run {
         Ok(observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id)
     }
 
-    /// Corrects an observation by what the locking has shown: other locks on the base droplet have
-    /// lost against ours, and `base_tags` has the current limits.
-    fn update_locks_and_limits(
-        &self,
-        observation: &mut Observation,
-        base: DropletId,
-        base_tags: &[String],
-    ) {
+    /// Reads the cluster for a further plan of an operation that has the lock.
+    pub async fn read_with_lock(&self) -> Result<Arc<Observation>, OperationError> {
+        let mut observation = self.start().read_cluster().await?;
+        if let Some(base) = self.base() {
+            self.drop_beaten_locks(Arc::make_mut(&mut observation), base);
+        }
+        Ok(observation)
+    }
+
+    /// Other locks on the base droplet have lost against ours, but late reads can show them for a
+    /// long time. If they refused a plan, neither operation would run.
+    fn drop_beaten_locks(&self, observation: &mut Observation, base: DropletId) {
         let beaten = self.other_locks_on(base, observation);
         observation.locks.retain(|lock| !beaten.contains(lock));
-        observation.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, base_tags);
     }
 
     fn remember_clones(&self, plan: &Plan, observation: &Observation) {
