@@ -138,8 +138,18 @@ fn a_return_delays_no_clone(day: &Day, facts: &Facts) -> Result<(), String> {
         let Some(booted_at_ms) = life.booted_at_ms else { continue };
         let joined_at_ms = life.attached_at_ms.unwrap_or(life.existed_until_ms);
         let delay_ms = joined_at_ms - booted_at_ms;
-        if delay_ms > LONGEST_DELAY_OF_CLONE_MS + facts.excused_ms(day, booted_at_ms..=joined_at_ms)
+        let mut allowed_ms =
+            LONGEST_DELAY_OF_CLONE_MS + facts.excused_ms(day, booted_at_ms..=joined_at_ms);
+        // A list that lacks a deleted clone looks late, so its addition waits, with or without a return.
+        if let Some(deleted) = facts.deleted.map(|id| &facts.lives[&id])
+            && deleted.is_new
+            && !day.read_lag.is_zero()
+            && (booted_at_ms..=joined_at_ms).contains(&deleted.existed_until_ms)
         {
+            allowed_ms += LONGEST_WAIT_AFTER_DELETION_MS;
+        }
+
+        if delay_ms > allowed_ms {
             return Err(format!("law 4: droplet {id} joined {delay_ms} ms after its boot"));
         }
     }

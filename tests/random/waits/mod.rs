@@ -41,7 +41,9 @@ fn try_seed(seed: u64) -> Option<String> {
 fn the_laws_of_waiting_hold_on_random_days() {
     let with_second_addition = [5025, 5056, 5190];
     let with_unlisted_clones = [5113, 5149];
-    let seeds = (0..60).chain(with_second_addition).chain(with_unlisted_clones);
+    let with_rival_locks = [9190];
+    let seeds =
+        (0..60).chain(with_second_addition).chain(with_unlisted_clones).chain(with_rival_locks);
     try_seeds(seeds.collect(), try_seed, "many_seeds_of_waits");
 }
 

@@ -59,10 +59,12 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
         command
     };
     let command = tokio::select! {
-        biased;
-        command = timeout(MINUTE * 120, story) => command.expect("the command has not ended"),
-        () = onlooker => unreachable!(),
-    };
+           biased;
+           command = timeout(MINUTE * 120, story) => {
+    command.unwrap_or_else(|_| panic!("the command has not ended: {day:?}"))
+    },
+           () = onlooker => unreachable!(),
+       };
 
     facts.asked_at_ms = command.asked_at_ms;
     facts.ended_at_ms = command.ended_at_ms;
