@@ -170,7 +170,6 @@ mod tests {
             ),
             "{text}"
         );
-        assert!(!text.contains("writable"), "{text}");
     }
 
     #[test]

@@ -351,10 +351,13 @@ proptest! {
             _ => site(&[(ALL, 200, "/", 499), (ALL, 200, "/cart", 499)]),
         };
         let alone = summarise(&mut tally);
+        // With the same path in the same seconds, the other site's log would count as a copy.
+        let mut failed = request("/", 502);
+        failed.request.as_mut().unwrap().path_hash = 1;
         for id in droplets {
             for index in 0..requests {
                 let second = at(index * END_S / requests);
-                tally.add(DropletId(*id), second, "staging.log", &request("/", 502));
+                tally.add(DropletId(*id), second, "staging.log", &failed);
             }
         }
 
