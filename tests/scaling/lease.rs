@@ -131,7 +131,7 @@ async fn a_killed_controller_blocks_others_until_its_lock_expires() {
 #[tokio::test(start_paused = true)]
 async fn a_lock_that_has_lost_stops_no_addition() {
     const LAG: Duration = Duration::from_secs(20);
-    for delay_s in sample(5, [6, 1, 3, 12, 19]) {
+    for delay_s in sample(5, [12, 1, 3, 6, 19]) {
         let bench = Bench::new(&format!("{FAST}\nconsistency.lag = '20s'"));
         let rival = async {
             while bench.world.with(|world| claims(world).is_empty()) {
