@@ -454,12 +454,12 @@ impl Refusal {
         Self::InFlight { host: lock.host.clone(), lock_expires_in }
     }
 
-    /// Returns the refusal to choose a clone for removal while a command holds one. The hold takes the
-    /// place of that command's lock.
+    /// Returns the refusal to choose a clone for removal while a command has reserved one. The
+    /// released type has no variant for that, so it is reported like that command's lock.
     pub(crate) fn of_reserved_clone(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
-        let hold = observation.reservation_on_clone(spec)?;
-        let lock_expires_in = Some(elapsed(observation.at, hold.until));
-        let host = if hold.host.is_empty() { None } else { Some(hold.host) };
+        let reservation = observation.reservation_on_clone(spec)?;
+        let lock_expires_in = Some(elapsed(observation.at, reservation.until));
+        let host = if reservation.host.is_empty() { None } else { Some(reservation.host) };
         Some(Self::InFlight { host, lock_expires_in })
     }
 }

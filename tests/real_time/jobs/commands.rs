@@ -493,6 +493,16 @@ fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
 }
 
 #[test]
+fn up_says_that_a_worker_without_a_check_may_not_work() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    fs::write(home.path().join("config.toml"), configuration(&format!("{QUICK}\ntarget.cpu = 60")))
+        .unwrap();
+    let (code, document) = run(home.path(), &api, "up --yes");
+    assert_eq!(code, 0);
+    assert!(document.to_string().contains("its health is unknown"), "{document}");
+}
+
+#[test]
 fn power_on_ends_when_the_worker_is_on() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     fs::write(home.path().join("config.toml"), configuration(&format!("{QUICK}\ntarget.cpu = 60")))

@@ -37,6 +37,11 @@ impl Form {
     ) -> Result<Joined, OperationError> {
         match self {
             Self::Balancer => confirmation::join(work, droplet, observation).await,
+            // A person takes "serving" for a result. Autoscaling would repeat the remark all day.
+            Self::Jobs if work.run.spec.clone.check.is_empty() && work.run.options.is_confirmed => {
+                let remark = jobs::join(work, droplet).await?;
+                Ok(Joined::Serving(remark.or(Some(UNCHECKED.to_owned()))))
+            }
             Self::Jobs => jobs::join(work, droplet).await.map(Joined::Serving),
         }
     }
