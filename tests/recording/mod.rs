@@ -10,7 +10,8 @@ use cluster::{API, HOUR_S, RETENTION, RecordedCluster, time};
 use dropscale::cluster::{Health, Metric, Sample, Series};
 use dropscale::findings::Level;
 use dropscale::recording::{
-    LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits, read_live,
+    LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits,
+    find_incidents, read_live,
 };
 use dropscale::scaling::{OperationKind, Outcome};
 use dropscale::worker::{Event, EventKind, PastMetrics};
@@ -78,6 +79,29 @@ fn a_check_from_the_boot_of_a_new_droplet_is_no_failure() {
         replay(folder.path()).lanes[1].condition(time(START), time(START + 60))
             < Some(LaneState::Failing)
     );
+}
+
+#[test]
+fn an_incident_tells_of_the_start_and_the_end_of_a_symptom_even_without_a_recovery() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = RecordedCluster::new(3, START, folder.path(), "a", RETENTION);
+    cluster.pass(600);
+    cluster.members[2].health = Health::Unhealthy;
+    cluster.pass(240);
+    (cluster.members[2].health, cluster.members[2].attached) = (Health::Unknown, false);
+    cluster.pass(240);
+
+    let recording = read(folder.path());
+    let now = time(cluster.second);
+    let incidents = find_incidents(&recording, &replay(folder.path()), &cluster.state.policy, now);
+    let [healthy, failed] = [1, 2].map(|index| Some(cluster.members[index].droplet.id));
+    let told = |droplet| -> Vec<i64> {
+        let refreshes = (0..1080).step_by(30);
+        refreshes.filter(|second| incidents[0].tells_of(time(START + second), droplet)).collect()
+    };
+    assert_eq!(told(failed), [600, 840]);
+    assert_eq!(told(None), [600, 840]);
+    assert!(told(healthy).is_empty());
 }
 
 #[test]

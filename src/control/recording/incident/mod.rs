@@ -107,7 +107,7 @@ impl Incident {
 
     /// Returns true if a finding of this moment only repeats one of the steps.
     pub fn tells_of(&self, at: Timestamp, droplet: Option<DropletId>) -> bool {
-        self.retold.has_news(at.as_second(), droplet.map(|id| id.0))
+        self.retold.has_change(at.as_second(), droplet.map(|id| id.0))
     }
 
     /// Returns true if an event only repeats one of the steps.
