@@ -203,7 +203,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns a droplet that a person can select by its name.
-    pub(super) fn unambiguous_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
+    fn unambiguous_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
         let droplet = self.current_droplet(id)?;
         let members = &self.cluster.observation.as_ref()?.members;
         let has_namesake = droplet.shares_name(members.iter().map(|member| &member.droplet));

@@ -2,10 +2,12 @@
 
 use serde::Serialize;
 
+use super::plan_text::Outline;
 use super::{Change, PlanText};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, short_list,
+    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration,
+    short_list,
 };
 use crate::model::policy::{NotChanged, Policy, Refusal, Warning, WarningKind, Warnings};
 use crate::util::amount::plural;
@@ -252,6 +254,18 @@ impl<'a> PlanContext<'a> {
             requests: with_lock(requests),
             limit: None,
         }
+    }
+
+    /// Returns the name of a droplet for an outline.
+    pub fn name_of(&self, member: &Member) -> String {
+        member.droplet.name_among(self.observation.members.iter().map(|other| &other.droplet))
+    }
+
+    /// Returns the outline of a change to one droplet, with its usual duration.
+    pub fn outline(&self, change: &Change, sentence: String) -> Outline {
+        let usual = change.kind().expected_duration(&self.spec.timing);
+        let time = format!("about {}", format_duration(usual));
+        Outline { sentence, time: Some(time), ..Outline::default() }
     }
 
     /// Returns the droplets that are not being removed.

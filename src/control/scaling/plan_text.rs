@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::model::cluster::Advice;
+use crate::util::amount::dollars;
 
 /// The effect of an operation, in words.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -10,6 +11,19 @@ pub struct PlanText {
     pub lines: Vec<PlanLine>,
     /// Further information, which is shown last as a paragraph of its own.
     pub(crate) remarks: Option<Advice>,
+    /// What a dialog shows instead of the lines and the remarks.
+    pub(crate) outline: Option<Outline>,
+}
+
+/// The short form of a plan. It names a droplet with its ID only if the name is ambiguous.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Outline {
+    pub sentence: String,
+    /// The change of the price. `None` if nobody would expect one.
+    pub price: Option<String>,
+    pub time: Option<String>,
+    /// What the sentence leaves out, but a person has to know. It follows the warnings of the plan.
+    pub warnings: Vec<Advice>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -77,7 +91,7 @@ impl PlanText {
 
 impl From<Vec<PlanLine>> for PlanText {
     fn from(lines: Vec<PlanLine>) -> Self {
-        Self { lines, remarks: None }
+        Self { lines, ..Self::default() }
     }
 }
 
@@ -108,6 +122,20 @@ impl fmt::Display for PlanText {
     }
 }
 
+impl fmt::Display for Outline {
+    /// Writes all but the warnings.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.sentence)?;
+        if let Some(price) = &self.price {
+            write!(f, "\nPrice: {price}")?;
+        }
+        if let Some(time) = &self.time {
+            write!(f, "\nTime: {time}")?;
+        }
+        Ok(())
+    }
+}
+
 impl fmt::Display for PlanLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -122,4 +150,11 @@ impl fmt::Display for PlanLine {
             Self::Time(text) => write!(f, "Time: {text}"),
         }
     }
+}
+
+pub(super) fn describe_price_change(monthly: f64) -> String {
+    if monthly.abs() < 0.005 {
+        return "unchanged".to_owned();
+    }
+    format!("{}/mo {}", dollars(monthly.abs()), if monthly > 0.0 { "more" } else { "less" })
 }

@@ -2,9 +2,8 @@
 //! result of the first. A detached clone that the cluster does not need is only removed.
 
 use super::operations::first_tags;
-use super::{
-    Change, OperationKind, Plan, PlanLine, PlanOptions, PlanText, PlannedDroplets, Selection,
-};
+use super::plan_text::{Outline, describe_price_change};
+use super::{Change, OperationKind, Plan, PlanOptions, PlannedDroplets, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
@@ -13,7 +12,6 @@ use crate::model::cluster::{
 use crate::model::policy::{
     LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad, Warning, WarningKind,
 };
-use crate::util::amount::dollars;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReplacementPlan {
@@ -194,7 +192,7 @@ impl ReplacementPlan {
     }
 
     /// Describes both steps for a dialog: a sentence, the change of the price, and the time.
-    pub fn outline(&self, observation: &Observation, spec: &ClusterSpec) -> PlanText {
+    pub fn outline(&self, observation: &Observation, spec: &ClusterSpec) -> Outline {
         let droplets = observation.members.iter().map(|member| &member.droplet);
         let old = self.removal.existing().first().and_then(|it| observation.droplet(it.droplet));
         let name = old.map_or_else(|| self.old_name().to_owned(), |it| it.name_among(droplets));
@@ -207,9 +205,12 @@ impl ReplacementPlan {
             None => format!("Delete {name} with its disk, because the other droplets are enough."),
         };
 
-        let price = PlanLine::Price(self.describe_price());
-        let time = PlanLine::Time(self.describe_time(observation, spec));
-        vec![sentence.into(), price, time].into()
+        Outline {
+            sentence,
+            price: Some(self.describe_price()),
+            time: Some(self.describe_time(observation, spec)),
+            warnings: Vec::new(),
+        }
     }
 
     fn describe_price(&self) -> String {
@@ -219,12 +220,7 @@ impl ReplacementPlan {
             _ => Some(0.0),
         };
         let (Some(added), Some(removed)) = (added, removed) else { return "unknown".to_owned() };
-
-        let change = added - removed.monthly;
-        if change.abs() < 0.005 {
-            return "unchanged".to_owned();
-        }
-        format!("{}/mo {}", dollars(change.abs()), if change > 0.0 { "more" } else { "less" })
+        describe_price_change(added - removed.monthly)
     }
 
     fn describe_time(&self, observation: &Observation, spec: &ClusterSpec) -> String {

@@ -133,7 +133,7 @@ fn the_names_of_commands_lead_to_their_pages() {
 fn renewing_needs_no_snapshot_name() {
     let mut screen = typed(Fixture::new(4), "deploy --renew");
     screen.press(KeyCode::Enter);
-    screen.expect("Renew the clones of cluster");
+    screen.expect("Renew all clones?");
     assert_eq!(screen.keys("y").len(), 1);
 }
 

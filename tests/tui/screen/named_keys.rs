@@ -270,7 +270,7 @@ fn a_change_that_the_minimum_delays_does_not_claim_to_go_first() {
         seen.members.last_mut().unwrap().droplet.tags.push(record);
     });
     screen.keys("jD");
-    screen.expect("This waits for web003");
+    screen.expect("It waits for web003");
     screen.expect_absent("goes first");
 }
 
@@ -492,8 +492,48 @@ fn the_dialog_of_a_replacement_has_one_sentence_the_price_and_the_time() {
 }
 
 #[test]
+fn the_dialog_of_a_change_to_one_droplet_has_one_sentence_and_the_time() {
+    let cases = [
+        (
+            fail_check as fn(&mut Member),
+            "detach",
+            &["Take web002 out of lb-web.", "Price: unchanged, because it keeps running"][..],
+        ),
+        (take_out, "attach", &["Put web002 behind lb-web."]),
+        (
+            crash,
+            "power-on",
+            &["Power web002 on.", "Price: unchanged, because it is also billed while it is off"],
+        ),
+        (
+            fail_check,
+            "reboot",
+            &["Reboot web002, which leaves lb-web first, and returns afterwards."],
+        ),
+    ];
+    for (change, command, expected) in cases {
+        let mut screen = after(change);
+        screen.keys(&format!(":{command} web002"));
+        screen.press(KeyCode::Enter);
+
+        let rows = first_paragraph(&screen);
+        let (time, others) = rows.split_last().unwrap();
+        assert_eq!(others, expected, "{}", screen.text());
+        assert!(time.starts_with("Time: about "), "{}", screen.text());
+    }
+}
+
+/// Returns the rows of a dialog before its first empty one. The dialog must fill the width.
+pub(super) fn first_paragraph(screen: &Screen) -> Vec<String> {
+    let text = screen.text();
+    let below_title = text.lines().skip_while(|row| !row.contains("? ─")).skip(2);
+    let rows = below_title.map(|row| row.trim_matches(['│', ' ']).to_owned());
+    rows.take_while(|row| !row.is_empty()).collect()
+}
+
+#[test]
 fn a_dialog_only_has_the_id_of_a_droplet_whose_name_is_ambiguous() {
-    for (key, is_ambiguous) in pairs(["C", "D", "b"], [false, true]) {
+    for (key, is_ambiguous) in pairs(["C", "D", "b", "d"], [false, true]) {
         let mut screen = Screen::new(Fixture::new(4));
         if is_ambiguous {
             observe(&mut screen, |seen| "web001".clone_into(&mut seen.members[2].droplet.name));

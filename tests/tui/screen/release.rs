@@ -13,6 +13,7 @@ use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 
 use super::Screen;
+use super::named_keys::first_paragraph;
 
 const NEW: u64 = 7;
 
@@ -50,6 +51,26 @@ fn a_snapshot_is_chosen_from_a_list_and_confirmed() {
         panic!("{tasks:?}\n{}", screen.text());
     };
     assert_eq!(deployment.version().image, NEW);
+}
+
+#[test]
+fn the_dialogs_of_a_release_and_a_rollback_have_one_sentence_the_price_and_the_time() {
+    let mut release = with_new_snapshot();
+    release.keys("N");
+    let mut rollback = after_release(ReleaseState::Accepted, "few");
+    rollback.keys("t");
+
+    for (mut screen, start) in
+        [(release, "Try web-next on one new"), (rollback, "Use web-2025-11 again")]
+    {
+        screen.press(KeyCode::Enter);
+        screen.resize(80, 24);
+        let text = first_paragraph(&screen).join(" ");
+        let (sentence, rest) = text.split_once(". ").unwrap();
+        assert!(sentence.starts_with(start), "{}", screen.text());
+        assert!(rest.starts_with("Price: ") && rest.contains(" Time: about "), "{}", screen.text());
+        assert!(!rest.contains('.'), "{}", screen.text());
+    }
 }
 
 #[test]
@@ -143,7 +164,7 @@ fn a_rejected_snapshot_is_called_so_and_not_preselected() {
     screen.keys("N");
     screen.expect("rejected 2m ago: a new droplet did not get into service");
     screen.press(KeyCode::Enter);
-    screen.expect_absent("Release snapshot web-next");
+    screen.expect_absent("Release web-next?");
 }
 
 #[test]
@@ -154,7 +175,7 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.press(KeyCode::Enter);
     screen.expect("takes the place");
     screen.expect("Do not delete it: its");
-    screen.expect("tags hold the state of the cluster");
+    screen.expect("hold the state of the cluster");
 }
 
 #[test]

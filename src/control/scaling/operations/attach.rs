@@ -11,7 +11,7 @@ use crate::control::scaling::run::{Meanwhile, Run};
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
+    Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
     Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, short_list,
 };
 use crate::model::findings::attach_command;
@@ -49,14 +49,20 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     context.check_unlocked()?;
 
     let mut text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
+    let sentence = format!("Put {} behind {}.", context.name_of(member), balancer.name);
+    let mut outline = context.outline(&Change::Attach(id), sentence);
+
     let waiting = WaitingBase::of(member, observation);
     if member.role == Role::Base && waiting.is_none() {
         // Until its release starts, nothing shows that the base droplet has been updated.
-        text.push_str(" If you have updated it, visitors get that version without a canary.");
+        let risk = "If you have updated it, visitors get that version without a canary";
+        text = format!("{text} {risk}.");
+        outline.warnings.push(Advice::new(risk));
     }
 
     let mut plan =
         context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
+    plan.text.outline = Some(outline);
     plan.add_reservation_after_lock();
     plan.warnings.extend(observation.warn_of_version(member));
     plan.warnings.extend(waiting.and_then(|base| base.warning()));

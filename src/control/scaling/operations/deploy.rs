@@ -2,18 +2,20 @@
 //! rest, step by step.
 
 use crate::control::scaling::plan::{PlanContext, format_price};
+use crate::control::scaling::plan_text::{Outline, describe_price_change};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, host_name, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
+    Advice, Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
     deploying_tag, format_duration, renewing_tag, short_list,
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Deployment, Effort, NOT_TAKEN, ReleaseStart, Rollout, deploy_command, is_replaceable,
 };
+use crate::util::amount::plural;
 
 impl Deployment {
     /// Returns the title of the dialog that confirms this release.
@@ -66,6 +68,7 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
 
     let text = describe(&rollout, base);
     let mut plan = context.plan_one(change, base, text, requests);
+    plan.text.outline = Some(outline(deployment, &rollout, base));
     plan.warnings.extend(deployment.warn_of_earlier_rollback(observation));
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
@@ -95,15 +98,92 @@ fn requests(rollout: &Rollout<'_>, base: &Droplet) -> Vec<ApiRequest> {
 fn describe(rollout: &Rollout<'_>, base: &Member) -> PlanText {
     let mut lines: Vec<PlanLine> =
         describe_goal(rollout).into_iter().map(PlanLine::Plain).collect();
-    lines.extend(describe_base(rollout, base).map(PlanLine::Plain));
+    let price_note = format!(" ({})", format_price(rollout.price()));
+    if let Some(text) = describe_base(rollout, base, &price_note) {
+        lines.push(format!("{text}.").into());
+    }
     lines.extend(describe_effort(rollout));
-    PlanText { lines, remarks: Some(remarks(rollout).into()) }
+    PlanText { lines, remarks: Some(remarks(rollout).into()), outline: None }
+}
+
+fn outline(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> Outline {
+    let sentence = match rollout.record.kind {
+        ReleaseKind::Release => outline_release(deployment, rollout, base),
+        ReleaseKind::Undo => outline_rollback(rollout),
+        ReleaseKind::Cancel | ReleaseKind::Repair => describe_goal(rollout).join(" "),
+    };
+    let mut outline = Outline { sentence, ..Outline::default() };
+    outline.warnings.extend(describe_base(rollout, base, "").map(Advice::new));
+    if !needs_droplets(rollout) {
+        return outline;
+    }
+
+    let mut price = match rollout.monthly_costs() {
+        Some((_, total)) => describe_price_change(total - rollout.observation.cost().monthly),
+        None => "unknown".to_owned(),
+    };
+    if let Some(effort) = rollout.effort() {
+        if effort.additional > 0 {
+            let droplets = plural(effort.additional, "extra droplet");
+            price = format!("{price}, with up to {droplets} until it ends");
+        }
+        outline.time = Some(describe_duration(effort, rollout));
+    } else {
+        outline.warnings.push(Advice::new(NO_ROOM));
+    }
+    outline.price = Some(price);
+    outline
+}
+
+fn outline_release(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> String {
+    let observation = rollout.observation;
+    let start = if deployment.lacks_snapshot() {
+        format!("Take snapshot {} of {}, try it", deployment.snapshot, base.droplet.name)
+    } else {
+        format!("Try {}", observation.image_label(rollout.target().image))
+    };
+    let mut canary = "one new droplet".to_owned();
+    if observation.is_resized() {
+        canary = format!("{canary} of size {}", rollout.target().size);
+    }
+
+    let rest = match rollout.clones_to_replace() {
+        0 if keeps_canary(rollout) => "keep that droplet".to_owned(),
+        0 if rollout.needs_lasting_clone() => "add 1 clone".to_owned(),
+        0 => "use it for future clones".to_owned(),
+        count => format!("replace {}", plural(count, "clone")),
+    };
+    format!("{start} on {canary}, and if it works, {rest}.")
+}
+
+fn outline_rollback(rollout: &Rollout<'_>) -> String {
+    let version = rollout.observation.version_name(rollout.target());
+    match rollout.clones_to_replace() {
+        // A warning names the clone that takes the base droplet's place.
+        0 if rollout.needs_lasting_clone() && !rollout.must_retire_base() => {
+            format!("Use {version} again, and add 1 clone.")
+        }
+        0 => format!("Use {version} again."),
+        count => format!("Use {version} again, and replace {}.", plural(count, "clone")),
+    }
+}
+
+/// Returns true if the canary stays when there is no clone to replace.
+fn keeps_canary(rollout: &Rollout<'_>) -> bool {
+    rollout.is_at_canary() && rollout.observation.count() < rollout.policy.max
+}
+
+fn needs_droplets(rollout: &Rollout<'_>) -> bool {
+    rollout.successors_needed() > 0 || rollout.is_at_canary()
 }
 
 /// How long DigitalOcean takes for a snapshot.
 pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
 
-const KEEP_BASE: &str = "Do not delete it: its tags hold the state of the cluster.";
+const KEEP_BASE: &str = "Do not delete it: its tags hold the state of the cluster";
+
+const NO_ROOM: &str =
+    "There is no room for more droplets, so each clone is removed before its successor starts";
 
 const CANARY_FIRST: &str = "One new droplet, the canary, goes first.";
 
@@ -121,9 +201,8 @@ fn describe_goal(rollout: &Rollout<'_>) -> Vec<String> {
         format!("snapshot {} ({})", rollout.observation.image_label(target.image), target.size);
 
     let count = rollout.clones_to_replace();
-    let has_room = rollout.observation.count() < rollout.policy.max;
     let replaced = match count {
-        0 if rollout.is_at_canary() && has_room => "it stays".to_owned(),
+        0 if keeps_canary(rollout) => "it stays".to_owned(),
         0 if rollout.needs_lasting_clone() => "1 clone is added".to_owned(),
         0 => "no clone has to be replaced".to_owned(),
         1 => "1 clone is replaced".to_owned(),
@@ -149,20 +228,20 @@ fn describe_goal(rollout: &Rollout<'_>) -> Vec<String> {
     }
 }
 
-fn describe_base(rollout: &Rollout<'_>, base: &Member) -> Option<String> {
+/// `price_note` follows the words for a clone that is certain to take the base droplet's place.
+fn describe_base(rollout: &Rollout<'_>, base: &Member, price_note: &str) -> Option<String> {
     let name = &base.droplet.name;
-    let price = format_price(rollout.price());
     let retired = format!(
         "takes the place of {name}, which leaves the load balancer, keeps running and is still \
          billed. {KEEP_BASE}"
     );
 
     if rollout.returned_bad_base().is_some() && !rollout.needs_lasting_clone() {
-        Some(format!("{name} leaves the load balancer again, and keeps running."))
+        Some(format!("{name} leaves the load balancer again, and keeps running"))
     } else if rollout.must_retire_base() {
-        Some(format!("One more clone ({price}) {retired}"))
+        Some(format!("One more clone{price_note} {retired}"))
     } else if rollout.record.returns_base {
-        Some(format!("As soon as the canary has passed, {name} returns to the load balancer."))
+        Some(format!("As soon as the canary has passed, {name} returns to the load balancer"))
     } else if rollout.record.retires_base && rollout.is_at_canary() && base.is_in_rotation() {
         let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
@@ -183,13 +262,11 @@ fn remarks(rollout: &Rollout<'_>) -> String {
 
 /// Describes the price and the duration of a release, unless there is nothing to do.
 fn describe_effort(rollout: &Rollout<'_>) -> Vec<PlanLine> {
-    if rollout.successors_needed() == 0 && !rollout.is_at_canary() {
+    if !needs_droplets(rollout) {
         return Vec::new();
     }
     let Some(effort) = rollout.effort() else {
-        let text = "There is no room for more droplets, so each clone is removed before its \
-                    successor starts.";
-        return vec![PlanLine::Plain(text.to_owned())];
+        return vec![PlanLine::Plain(format!("{NO_ROOM}."))];
     };
     vec![
         PlanLine::Price(describe_price(effort, rollout)),
@@ -209,11 +286,16 @@ fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
     }
 }
 
-fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
+fn describe_duration(effort: Effort, rollout: &Rollout<'_>) -> String {
     let mut time = format!("about {}", format_duration(effort.duration));
     if rollout.target().image == NOT_TAKEN {
         time = format!("{time}, plus {SNAPSHOT_TIME} for the snapshot");
     }
+    time
+}
+
+fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
+    let time = describe_duration(effort, rollout);
     match rollout.faster_maximum() {
         Some((max, faster)) => {
             format!("{time}. It would be {} with `max = {max}`.", format_duration(faster.duration))

@@ -53,6 +53,10 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
     let text = PlanLine::Advice(describe(member, balancer, observation));
     let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
+    let sentence = format!("Take {} out of {}.", context.name_of(member), balancer.name);
+    let mut outline = context.outline(&plan.change, sentence);
+    outline.price = Some("unchanged, because it keeps running".to_owned());
+
     if is_out {
         let name = &member.droplet.name;
         plan.warnings.push(format!("{name} is out already, so this only records that it is meant"));
@@ -69,9 +73,11 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
             plan.warnings.push(warning);
         } else {
             plan.text.remarks = Some(shortage.advice().then("."));
+            outline.warnings.push(shortage.advice());
             plan.warnings.push(shortage.reason);
         }
     }
+    plan.text.outline = Some(outline);
     Ok(plan)
 }
 

@@ -23,6 +23,11 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
     let mut plan =
         context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]);
+    let mut outline =
+        context.outline(&plan.change, format!("Power {} on.", context.name_of(member)));
+    outline.price = Some("unchanged, because it is also billed while it is off".to_owned());
+    plan.text.outline = Some(outline);
+
     plan.add_reservation_after_lock();
     plan.warnings.extend(context.observation.warn_of_version(member));
     Ok(plan)

@@ -15,7 +15,7 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Phase, Plan, PlanLine};
+use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
@@ -45,7 +45,7 @@ pub fn plan(
     } else {
         vec![ApiRequest::reboot(id, method)]
     };
-    let text = describe(member, method, observation);
+    let text = describe(member, method, context);
     let plan = context.plan_one(Change::Reboot(id, method), member, text, requests);
 
     let mut warnings = warnings(method, form, observation);
@@ -77,7 +77,8 @@ fn check_may_reboot(member: &Member, context: &PlanContext<'_>) -> Result<(), Re
     context.check_unlocked()
 }
 
-fn describe(member: &Member, method: RebootMethod, observation: &Observation) -> PlanLine {
+fn describe(member: &Member, method: RebootMethod, context: &PlanContext<'_>) -> PlanText {
+    let observation = context.observation;
     let Droplet { id, name, .. } = &member.droplet;
     let verb = match method {
         RebootMethod::Graceful => "Reboot",
@@ -90,7 +91,11 @@ fn describe(member: &Member, method: RebootMethod, observation: &Observation) ->
     } else {
         "takes jobs again as soon as it has booted.".to_owned()
     };
-    PlanLine::Droplet { action: format!("{verb} {name} (id {id})"), course }
+
+    let sentence = format!("{verb} {}, which {course}", context.name_of(member));
+    let outline = context.outline(&Change::Reboot(*id, method), sentence);
+    let line = PlanLine::Droplet { action: format!("{verb} {name} (id {id})"), course };
+    PlanText { outline: Some(outline), ..PlanText::from(line) }
 }
 
 fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Warnings {

@@ -221,11 +221,11 @@ impl Droplet {
 
     /// Returns the name, with the ID if another one of those droplets has the same name.
     pub(crate) fn name_among<'a>(&self, droplets: impl Iterator<Item = &'a Self>) -> String {
-        if self.shares_name(droplets) { self.name_with_id() } else { self.name.clone() }
-    }
-
-    pub(crate) fn name_with_id(&self) -> String {
-        format!("{} (id {})", self.name, self.id)
+        if self.shares_name(droplets) {
+            format!("{} (id {})", self.name, self.id)
+        } else {
+            self.name.clone()
+        }
     }
 
     /// Returns the argument that selects this droplet among those, whose names need not be unique.

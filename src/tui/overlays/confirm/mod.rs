@@ -110,8 +110,6 @@ struct Dialog {
     /// What happens, for the user.
     text: String,
     warnings: Vec<String>,
-    /// What is good to know, after the warnings.
-    remarks: String,
     /// The API requests, in a dry run.
     requests: Vec<String>,
     button: Option<&'static str>,
@@ -134,9 +132,6 @@ impl Dialog {
         }
         for warning in &self.warnings {
             lines.push(Line::from(vec![Span::styled("! ", theme.warning), warning.clone().into()]));
-        }
-        if !self.remarks.is_empty() {
-            lines.extend([Line::default(), Line::styled(self.remarks.clone(), theme.label)]);
         }
         lines = lines.into_iter().map(|line| context.highlight(line)).collect();
         if !self.requests.is_empty() {

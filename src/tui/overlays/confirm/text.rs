@@ -43,29 +43,26 @@ fn plan_replacement(context: &Context, id: DropletId) -> Result<(ReplacementPlan
     Ok((plan, outline))
 }
 
-/// Writes the effect of a change. A plan names its droplets with their ID, which a person who has
-/// selected one only needs if its name is ambiguous.
-fn describe_effect(plan: &Plan, context: &Context) -> String {
-    let mut effect = context.advise(&plan.text.effect());
-    for droplet in plan.existing().iter().filter_map(|it| context.unambiguous_droplet(it.droplet)) {
-        effect = effect.replace(&droplet.name_with_id(), &droplet.name);
-    }
-    effect
-}
-
-/// Adds to the effect of a change what it would wait for.
-fn with_wait(effect: String, urgency: Urgency, context: &Context) -> String {
-    match describe_wait(urgency, context) {
-        Some(wait) => format!("{effect}\n\n{wait}"),
-        None => effect,
+/// Adds to a text what a confirmed change would wait for.
+fn with_wait(text: String, wait: Option<String>) -> String {
+    match wait {
+        Some(wait) => format!("{text}\n\n{wait}"),
+        None => text,
     }
 }
 
-/// Names the new clones without which the minimum refuses a change. Such a change never goes first.
-fn name_needed_clones(change: &Change, context: &Context) -> Option<String> {
+/// Says what an operation waits for. One that the minimum refuses without new clones never goes first.
+fn describe_turn(change: &Change, context: &Context) -> Option<String> {
+    if change.kind().id().needs_no_lock() {
+        return None;
+    }
     let situation = context.cluster.situation()?;
     let clones = situation.needed_clones(change);
-    if clones.is_empty() { None } else { Some(droplet_names(&clones, situation.observation)) }
+    if clones.is_empty() {
+        return describe_wait(change.urgency(), context);
+    }
+    let names = droplet_names(&clones, situation.observation);
+    Some(format!("It waits for {names}, because the minimum needs the droplet."))
 }
 
 /// Shows the change that is waiting, because there is only room for one.
@@ -73,13 +70,10 @@ pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
     let change = context.cluster.waiting.as_ref()?;
     let mut lines =
         vec![format!("You have confirmed this already: {}.", name_change(change, context))];
-    if let WaitingChange::Operation(operation) = change
-        && let Some(clones) = name_needed_clones(&operation.change, context)
-    {
-        lines.push(format!("It waits for {clones}, because the minimum needs the droplet."));
-    } else {
-        lines.extend(describe_wait(change.urgency(), context));
-    }
+    lines.extend(match change {
+        WaitingChange::Operation(operation) => describe_turn(&operation.change, context),
+        WaitingChange::Replacement(_) => describe_wait(change.urgency(), context),
+    });
 
     let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
     if !key.is_empty() {
@@ -108,8 +102,7 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let verb = if plan.only_deletes() { "delete" } else { "replace" };
     Dialog {
         title: format!("{}?", capitalize(verb)),
-        text: with_wait(outline, Urgency::Next, context),
-        remarks: String::new(),
+        text: with_wait(outline, describe_wait(Urgency::Next, context)),
         warnings: warnings(context, summary.warnings.texts()),
         requests: summary.requests.iter().map(describe_request).collect(),
         button: Some(verb),
@@ -265,30 +258,31 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
     if context.review().is_some_and(|review| review.has_sticky_sessions) {
         plan.warn_of_sticky_sessions();
     }
-    let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
+    let deleted = add_deleted_snapshots(&mut plan, context);
+    let approved_snapshots = UnneededSnapshot::proofs(&deleted);
     let operation = match plan.change.clone() {
         Change::Deploy(deployment) => ConfirmedRelease { deployment, approved_snapshots }.into(),
         change => Operation::requested(change),
     };
 
-    let remarks = plan.text.remarks.clone().unwrap_or_default();
+    let mut cautions = Vec::from_iter(opposite_advice(context, kind));
+    cautions.extend(plan.warnings.texts());
+    let effect = if let Some(outline) = &plan.text.outline {
+        cautions.extend(outline.warnings.iter().map(|warning| context.advise(warning)));
+        cautions.extend(UnneededSnapshot::describe_deletion(&deleted));
+        outline.to_string()
+    } else {
+        context.advise(&plan.text.effect())
+    };
+
     let run = Command::Run { cluster: context.settings.cluster, operation };
     let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
     let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
 
     Dialog {
         title: format!("{}?", change.title()),
-        // A plan that needs new clones says itself that it waits for them.
-        text: if kind.id().needs_no_lock() || name_needed_clones(change, context).is_some() {
-            describe_effect(&plan, context)
-        } else {
-            with_wait(describe_effect(&plan, context), change.urgency(), context)
-        },
-        remarks: context.advise(&remarks),
-        warnings: warnings(
-            context,
-            [Vec::from_iter(opposite_advice(context, kind)), plan.warnings.texts()].concat(),
-        ),
+        text: with_wait(effect, describe_turn(change, context)),
+        warnings: warnings(context, cautions),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
         effect: ConfirmedEffect {

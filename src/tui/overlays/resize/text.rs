@@ -1,7 +1,6 @@
 //! The words of the dialog: first the consequences as a table, then advice and warnings.
 
 use std::iter::repeat_n;
-use std::time::Duration;
 
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
@@ -9,7 +8,7 @@ use ratatui::text::{Line, Span};
 use super::keep::Keep;
 use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::control::scaling::{Change, Plan, PlannedDroplets, Selection};
 use crate::model::cluster::{
     Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
 };
@@ -92,7 +91,7 @@ impl<'a> Text<'a> {
                 lines.extend(self.expected_requests());
                 lines.extend(self.expected_load());
                 lines.extend(self.price());
-                lines.extend(self.names(plan));
+                lines.push(self.names(plan));
             }
             ProposedAction::Withdraw => {
                 let droplets = plural(self.proposal.start.count, "droplet");
@@ -289,19 +288,15 @@ impl<'a> Text<'a> {
         )
     }
 
-    fn names(&self, plan: &Plan) -> Vec<Line<'static>> {
+    fn names(&self, plan: &Plan) -> Line<'static> {
         match &plan.droplets {
-            PlannedDroplets::New { names, size, region, image, .. } => {
+            PlannedDroplets::New { names, image, .. } => {
                 let list = if names.len() > MAX_NEW_NAMES {
                     short_list(names, String::clone)
                 } else {
                     names.join(", ")
                 };
-                let kind = self.remark(&format!("{size} in {region}"));
-                vec![
-                    self.row("Adds", vec![list.into()]),
-                    self.row("Snapshot", vec![image.clone().into(), kind]),
-                ]
+                self.row("Adds", vec![list.into(), self.remark(&format!("from {image}"))])
             }
             PlannedDroplets::Existing { clones } => {
                 let members = &self.proposal.start.expected.observation.members;
@@ -316,7 +311,7 @@ impl<'a> Text<'a> {
                     && removed.iter().any(|clone| clone.is_in_rotation());
                 let when = if drains { ", after draining" } else { "" };
                 let remark = self.remark(&format!("{disks}{when}"));
-                vec![self.row("Deletes", vec![names.join(", ").bold(), remark])]
+                self.row("Deletes", vec![names.join(", ").bold(), remark])
             }
         }
     }
@@ -335,25 +330,26 @@ impl<'a> Text<'a> {
     }
 
     fn start_time(&self) -> Option<Line<'static>> {
-        if self.proposal.plan().is_none() || self.proposal.obstacle.is_some() {
+        let kind = self.proposal.plan()?.change.kind();
+        if self.proposal.obstacle.is_some() {
             return None;
         }
         if let Some(running) = &self.proposal.waits_for {
             let remark = self.remark(&format!("{}, {}", running.title, running.time(self.context)));
             return Some(self.row("Starts", vec!["after this operation:".into(), remark]));
         }
-        if self.proposal.added() == 0 {
-            return None;
-        }
 
         let spec = &self.context.cluster.spec;
+        let is_addition = kind.direction == ScalingAction::Up;
+        // The removal of a queue worker takes as long as its jobs.
+        if !is_addition && !spec.has_load_balancer() {
+            return None;
+        }
         let observation = &self.proposal.start.expected.observation;
-        let remark = if observation.preparation_tag(spec).is_some() {
+        let remark = if is_addition && observation.preparation_tag(spec).is_some() {
             format!("allow {} for `clone.prepare`", format_duration(observation.preparation_time()))
         } else {
-            let phases = OperationKind::UP.phases.iter();
-            let usual: Duration = phases.map(|phase| phase.expected(&spec.timing)).sum();
-            format!("takes about {}", format_duration(usual))
+            format!("takes about {}", format_duration(kind.expected_duration(&spec.timing)))
         };
         Some(self.row("Starts", vec!["now".into(), self.remark(&remark)]))
     }
