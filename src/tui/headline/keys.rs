@@ -150,7 +150,7 @@ impl Viewpoint<'_> {
         }
 
         let mut part = if needs_selection {
-            let mut short = Line::from("select it, then ");
+            let mut short = Line::from("select it, then press ");
             short.extend(hints.spans.first().cloned());
             let mut long = Line::from(format!("select {name}, then "));
             long.extend(hints);

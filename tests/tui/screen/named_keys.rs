@@ -126,6 +126,9 @@ fn a_selection_comes_before_the_headline() {
     let mut screen = after(crash);
     screen.keys("G");
     screen.expect("select web002, then P powers it on");
+    screen.resize(52, 24);
+    screen.expect("select it, then press P");
+    screen.resize(80, 24);
     screen.keys("P");
     screen.expect("web003 is not changed");
 }
