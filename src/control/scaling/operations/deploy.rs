@@ -397,8 +397,9 @@ fn warn_of_unreplaced(rollout: &Rollout<'_>) -> Option<String> {
 
 fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
     let name = &base.droplet.name;
+    // Nothing shows whether a person has corrected the base droplet in place since the rollback.
     let version = if rollout.observation.runs_rejected(base) {
-        "a version that was rolled back"
+        "a version that was rolled back, unless you have corrected it"
     } else {
         "another version"
     };
