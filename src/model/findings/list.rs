@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 
 use super::explained::Insight;
+use super::text::after_release;
 use super::{
     Finding, FindingKind, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings,
 };
@@ -95,15 +96,19 @@ impl ProblemList {
         Self::assemble(findings, others.cloned().collect(), self.insight.clone())
     }
 
-    /// Returns the list with this share of errors in place of the mean of several samples.
-    pub fn with_error_percent(mut self, newest_percent: f64) -> Self {
-        for index in 0..self.problems.len() {
-            let mut findings = self.problems[index].findings.clone();
-            if let [Finding { kind: FindingKind::ServerErrors { percent, .. }, .. }] =
-                &mut findings[..]
-            {
-                *percent = newest_percent;
-                self.problems[index] = self.describe(&findings).remove(0);
+    /// Returns the list for a screen whose headline has the share of requests that fail.
+    pub fn without_error_share(mut self) -> Self {
+        for problem in &mut self.problems {
+            if let Some(FindingKind::ServerErrors { released, .. }) = problem.finding_kind() {
+                problem.what = format!("Requests fail{}", after_release(released.as_deref()));
+                // Without a cause, the consequence would only say again that requests fail.
+                if problem.kind != NoticeKind::Explained {
+                    problem.kind = NoticeKind::Explained;
+                    problem.consequence.clear();
+                }
+            } else if let Some(sequel) = &problem.sequel {
+                "Requests fail".clone_into(&mut problem.what);
+                problem.consequence.clone_from(sequel);
             }
         }
         self

@@ -13,7 +13,7 @@ use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Advice, DropletId, ReleaseState, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
-use crate::model::policy::{Harm, LoadSource};
+use crate::model::policy::LoadSource;
 use crate::tui::format::clock;
 use crate::tui::status::repeats_failure;
 use crate::tui::tab::Tab;
@@ -64,10 +64,9 @@ impl News {
         let mut news = Vec::from_iter(Self::of_rejection(context));
         news.extend(Self::of_last_failure(context));
 
-        // The list must not contradict the headline above it.
         let mut problems = context.problems();
-        if let Some(percent) = context.harm().and_then(Harm::error_percent) {
-            problems = problems.with_error_percent(percent);
+        if context.has_errors() {
+            problems = problems.without_error_share();
         }
         for problem in problems.iter() {
             if repeats_failure(problem, context.cluster)

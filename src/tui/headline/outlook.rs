@@ -118,7 +118,9 @@ pub fn describe_reason(context: &Context) -> Option<String> {
     }
     if let Some(running) = RunningOperation::find(context) {
         let reason = running.reason(context);
-        return if reason.is_empty() { None } else { Some(context.sentence(&reason)) };
+        // The headline has the figures of a harm, and the last changes have the reason.
+        let is_told = reason.is_empty() || context.harm().is_some();
+        return if is_told { None } else { Some(context.sentence(&reason)) };
     }
 
     let decision = context.cluster.decision.as_deref()?;

@@ -67,6 +67,11 @@ impl<'a> Context<'a> {
         if harm == Harm::Down && (is_watched || self.lacks_balancer()) { None } else { Some(harm) }
     }
 
+    /// Returns true if the worst harm is that requests fail. The headline then has their share.
+    pub(crate) fn has_errors(&self) -> bool {
+        self.harm().and_then(Harm::error_percent).is_some()
+    }
+
     /// Returns true if the load balancer was not found, so it is unknown which droplets serve.
     pub(crate) fn lacks_balancer(&self) -> bool {
         let observation = self.cluster.observation.as_ref();

@@ -165,7 +165,7 @@ fn a_forecast_that_is_not_in_use_says_why() {
 }
 
 #[test]
-fn the_list_of_problems_has_the_error_rate_of_the_headline() {
+fn the_list_of_problems_leaves_the_share_of_errors_to_the_headline() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
     screen.update_observation(|seen| {
         let step = |(minutes_ago, server_errors)| Responses {
@@ -182,7 +182,25 @@ fn the_list_of_problems_has_the_error_rate_of_the_headline() {
         cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
     });
     screen.expect("10% of requests fail");
-    screen.expect("10.0% of all responses are server errors");
+    screen.expect("│ ✗ Requests fail. ");
+    screen.expect_absent("of all responses");
+    screen.expect_absent("of the requests");
+}
+
+#[test]
+fn the_reason_of_an_operation_has_no_row_while_visitors_suffer() {
+    let mut screen = Screen::new(Fixture::new(4).scaling_up());
+    screen.keys("w");
+    screen.expect(" (at ");
+    screen.update_observation(fail_requests);
+    screen.expect("40% of requests fail");
+    screen.expect_absent(" (at ");
+}
+
+pub(super) fn fail_requests(seen: &mut Observation) {
+    let failing =
+        Responses { at: seen.at, all: 1000.0, server_errors: 400.0, ..Responses::default() };
+    seen.responses = Some(vec![failing]);
 }
 
 #[test]
