@@ -51,7 +51,7 @@ fn lose_balancer(member: &mut Member) {
     member.attached = false;
 }
 
-fn take_out(member: &mut Member) {
+pub(super) fn take_out(member: &mut Member) {
     member.attached = false;
     member.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
 }

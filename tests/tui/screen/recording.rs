@@ -10,7 +10,8 @@ use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
 
-use super::named_keys::observe;
+use super::named_keys::{observe, take_out};
+use super::why::fail_requests;
 use super::{Screen, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
 use crate::recording::{key, read};
@@ -328,6 +329,26 @@ fn a_droplet_that_fails_now_takes_the_key_for_the_logs_from_a_past_incident() {
     let mut screen = night(3, (80, 24));
     observe(&mut screen, |seen| seen.members[1].health = dropscale::cluster::Health::Unhealthy);
     assert!(matches!(screen.keys("T")[..], [Task::ReadLogs(Some(_))]), "{}", screen.text());
+}
+
+#[test]
+fn a_clone_that_was_taken_out_leaves_the_key_for_the_logs_to_a_past_incident() {
+    let mut screen = night(3, (80, 24));
+    observe(&mut screen, |seen| {
+        seen.load_balancer.as_mut().unwrap().membership = dropscale::cluster::Membership::ById;
+        take_out(&mut seen.members[1]);
+    });
+    screen.keys("T");
+    screen.expect("Final logs of web002");
+}
+
+#[test]
+fn errors_that_are_not_recorded_yet_take_the_headline_from_a_past_incident() {
+    let mut screen = night(3, (80, 24));
+    screen.expect(" Now  ");
+    screen.update_observation(fail_requests);
+    screen.expect("40% of requests fail");
+    screen.expect_absent(" Now  ");
 }
 
 #[test]

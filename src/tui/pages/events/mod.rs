@@ -24,6 +24,7 @@ use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::DropletId;
+use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::export::report::markdown;
 use crate::tui::overlays::{EventDetails, Filter};
@@ -262,6 +263,11 @@ impl EventsPage {
         index.and_then(|index| incidents(context).get(index)).or(incidents(context).last())
     }
 
+    /// Returns true while the incident lasts, or visitors suffer from one that is not recorded yet.
+    fn has_present_trouble(&self, context: &Context) -> bool {
+        context.harm().is_some() || self.incident(context).is_some_and(|it| it.is_ongoing)
+    }
+
     /// Returns the droplet that is worth a panel at the cursor, and that moment.
     fn subject(&self, context: &Context) -> Option<(DropletId, Timestamp)> {
         let past = context.recorded?;
@@ -293,8 +299,10 @@ impl EventsPage {
     /// While anything is still wrong, the logs of the present matter more.
     fn kept_droplet(&self, context: &Context) -> Option<DropletId> {
         self.opening_incident(context)?;
-        let has_suspect = context.problems().iter().any(|problem| problem.droplet.is_some());
-        if self.incident(context)?.is_ongoing || context.harm().is_some() || has_suspect {
+        let problems = context.problems();
+        let has_suspect =
+            problems.iter().any(|it| it.droplet.is_some() && it.level >= Level::Warning);
+        if has_suspect || self.has_present_trouble(context) {
             return None;
         }
         let (id, _) = self.subject(context)?;
@@ -456,9 +464,12 @@ impl View for EventsPage {
     }
 
     fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
-        // The worst moment of an incident that lasts would only repeat the present.
-        let is_ongoing = self.incident(context).is_some_and(|incident| incident.is_ongoing);
-        if is_ongoing { context.settings.cursor } else { self.cursor(context) }
+        // While trouble lasts, its worst moment would only repeat the present.
+        if self.has_present_trouble(context) {
+            context.settings.cursor
+        } else {
+            self.cursor(context)
+        }
     }
 
     fn moment(&self, context: &Context) -> Option<Timestamp> {
