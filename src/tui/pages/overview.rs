@@ -10,9 +10,9 @@ use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyOperation, PageName};
-use crate::control::worker::{Event, EventKind};
+use crate::control::worker::{Event, EventKind, Topic};
 use crate::model::cluster::DropletId;
-use crate::model::policy::Harm;
+use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::live::Live;
 use crate::tui::overlays::auto_hint;
@@ -272,17 +272,28 @@ fn is_listed(event: &Event, context: &Context) -> bool {
     match event.kind {
         // The headline has no room for its reason.
         EventKind::OperationStarted { .. } => true,
+        EventKind::Finding { .. } if is_about_present_cause(event, context) => false,
         EventKind::FindingResolved { droplet, .. } => {
-            let has_errors = context.harm().and_then(Harm::error_percent).is_some();
             let is_back = |later: &Event| {
                 matches!(later.kind, EventKind::Finding { .. })
                     && later.kind.droplet() == droplet
                     && cluster.is_ongoing(later)
             };
             let mut later = cluster.events.iter().rev().take_while(|other| other.id > event.id);
-            let has_returned = (droplet.is_none() && has_errors) || later.any(is_back);
+            let has_returned = (droplet.is_none() && context.has_errors()) || later.any(is_back);
             !has_returned
         }
         _ => !cluster.is_ongoing(event),
+    }
+}
+
+/// Returns true for a warning about the harm, or about the suspect, that the headline names now.
+fn is_about_present_cause(event: &Event, context: &Context) -> bool {
+    if event.level() < Level::Warning || context.harm().is_none() {
+        return false;
+    }
+    match event.kind.droplet() {
+        Some(id) => context.cause().is_some_and(|cause| cause.suspects.contains(&id)),
+        None => matches!(context.cluster.topic(event), Some(Topic::Errors | Topic::Stall)),
     }
 }
