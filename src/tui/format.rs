@@ -12,8 +12,12 @@ pub use crate::util::text::{fit, fit_name};
 /// Shown instead of an unknown value, which is never 0.
 pub const UNKNOWN: &str = "—";
 
+pub fn local_time(at: Timestamp, format: &str, zone: &TimeZone) -> String {
+    at.to_zoned_datetime(zone.clone()).strftime(format).to_string()
+}
+
 pub fn clock(at: Timestamp, zone: &TimeZone) -> String {
-    at.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S").to_string()
+    local_time(at, "%H:%M:%S", zone)
 }
 
 /// Formats the time of an event in 8 columns: today and last night with seconds, earlier with the
@@ -27,7 +31,7 @@ pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
 }
 
 pub fn date(at: Timestamp, zone: &TimeZone) -> String {
-    at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
+    local_time(at, "%Y-%m-%d %H:%M:%S %Z", zone)
 }
 
 /// Formats an age in one unit, and below a minute in steps of five seconds, so that it rarely

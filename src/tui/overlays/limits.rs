@@ -17,6 +17,7 @@ use crate::control::scaling::Change;
 use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, TemporaryLimits, elapsed};
 use crate::model::policy::LoadEstimate;
 use crate::tui::command::{HIGHEST_LIMIT, parse_limits};
+use crate::tui::format::local_time;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area};
 
@@ -49,10 +50,7 @@ impl LimitsDialog {
     pub fn new(context: &Context) -> Self {
         let policy = &context.cluster.policy;
         let until = match current(context) {
-            Some(limits) => {
-                let end = limits.until.to_zoned_datetime(policy.schedule.time_zone.clone());
-                end.strftime("%Y-%m-%d %H:%M").to_string()
-            }
+            Some(limits) => local_time(limits.until, "%Y-%m-%d %H:%M", &policy.schedule.time_zone),
             None => "24h".to_owned(),
         };
         let fields = [policy.min.to_string(), policy.max.to_string(), until].map(Input::new);
@@ -109,8 +107,7 @@ impl LimitsDialog {
             return Line::styled(error.clone(), theme.warning);
         }
 
-        let now = context.now.to_zoned_datetime(context.cluster.policy.schedule.time_zone.clone());
-        let zone = now.strftime("%Z");
+        let zone = local_time(context.now, "%Z", &context.cluster.policy.schedule.time_zone);
         let end = if current(context).is_some() { ". Empty: end them now" } else { "" };
         Line::styled(format!("12h, or 2026-11-28 06:00 ({zone}){end}"), theme.label)
     }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::model::cluster::{Busy, Sample, Series, elapsed, last};
+use crate::tui::format::local_time;
 use crate::tui::view::Context;
 
 /// Samples are connected if they are at most this many intervals apart. A longer break is a gap.
@@ -115,6 +116,12 @@ impl Period {
         let last = rounded_down - offset;
         let ticks = (0..=range / step).map(|number| last - number * step);
         ticks.filter_map(|second| Timestamp::from_second(second).ok()).collect()
+    }
+
+    /// Formats a time for the axis, with its weekday if the period is longer than a day.
+    pub fn label(self, at: Timestamp, zone: &TimeZone) -> String {
+        let format = if self.range.as_secs() > 24 * 3600 { "%a %H:%M" } else { "%H:%M" };
+        local_time(at, format, zone)
     }
 
     /// Returns the busiest value in each column, so that no peak is lost. Straight lines join the

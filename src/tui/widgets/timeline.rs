@@ -15,7 +15,7 @@ use super::graph::{Curve, Graph, highest};
 use super::lanes::{GAP, LaneRow, LaneRows};
 use super::{ChartSubject, Period, note, panel, value};
 use crate::model::cluster::{Busy, DropletId, Metric, Series, elapsed, format_duration};
-use crate::tui::format::{UNKNOWN, fit};
+use crate::tui::format::{UNKNOWN, fit, local_time};
 use crate::tui::status::figures::Figures;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
@@ -277,7 +277,7 @@ impl Timeline {
             _ => return format!("Last {}", format_duration(period.range)),
         };
 
-        let time = |at, format| local_time(at, format, context);
+        let time = |at, format| local_time(at, format, &context.options.zone);
         if period.range < DAY {
             format!("{} to {}", time(start, "%a %H:%M"), time(period.end, "%H:%M"))
         } else {
@@ -313,9 +313,8 @@ impl Timeline {
     fn draw_times(&self, frame: &mut Frame, values: Rect, context: &Context) {
         let theme = context.theme();
         let period = self.period(context);
-        let format = if period.range > DAY { "%a %H:%M" } else { "%H:%M" };
-        let label =
-            |at, style| Span::styled(format!(" {} ", local_time(at, format, context)), style);
+        let time = |at| period.label(at, &context.options.zone);
+        let label = |at, style| Span::styled(format!(" {} ", time(at)), style);
         let x_of = |at| period.column_of(at, self.columns).map(|column| values.x + to_u16(column));
 
         if let Some(at) = self.cursor
@@ -329,7 +328,8 @@ impl Timeline {
         }
         let max_ticks = (values.width / MIN_TIME_DISTANCE).max(3);
         for at in period.ticks(max_ticks.into(), &context.options.zone) {
-            if let Some(x) = x_of(at) {
+            let repeats_cursor = self.cursor.is_some_and(|cursor| time(cursor) == time(at));
+            if !repeats_cursor && let Some(x) = x_of(at) {
                 draw_time(frame, values, x, &label(at, theme.label));
             }
         }
@@ -363,10 +363,6 @@ fn is_well_within(at: Timestamp, period: Period) -> bool {
 
 fn beside_label(area: Rect, label_width: u16) -> Rect {
     Rect { x: area.x + label_width, width: area.width.saturating_sub(label_width), ..area }
-}
-
-fn local_time(at: Timestamp, format: &str, context: &Context) -> String {
-    at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string()
 }
 
 fn draw_cursor(frame: &mut Frame, values: Rect, x: u16) {

@@ -10,7 +10,7 @@ use crate::model::cluster::elapsed;
 use crate::model::policy::{
     Decision, ForecastMode, Need, Reason, Rule, UnusedForecast, Vote, explain_wait,
 };
-use crate::tui::format::{UNKNOWN, age, fit};
+use crate::tui::format::{UNKNOWN, age, fit, local_time};
 use crate::tui::headline::describe_time;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -122,8 +122,7 @@ fn reserve_rows(context: &Context, decision: &Decision, need: &Need) -> Vec<Row<
 
 fn forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> {
     let forecast = decision.any_forecast()?;
-    let time =
-        forecast.at.to_zoned_datetime(context.options.zone.clone()).strftime("%H:%M").to_string();
+    let time = local_time(forecast.at, "%H:%M", &context.options.zone);
     let kind = if forecast.is_usual { "usually" } else { "perhaps" };
     let mut row = Row::new(
         "Forecast",
@@ -152,8 +151,7 @@ fn minimum_row(context: &Context) -> Row<'static> {
         && let Some(limits) = observation.temporary_limits()
         && limits.min > 0
     {
-        let until = limits.until.to_zoned_datetime(context.options.zone.clone());
-        detail = until.strftime("until %a %H:%M").to_string();
+        detail = local_time(limits.until, "until %a %H:%M", &context.options.zone);
     }
     Row::new("Minimum", detail, context.cluster.policy.min)
 }

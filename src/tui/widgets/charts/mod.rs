@@ -336,8 +336,7 @@ impl<'a> Charts<'a> {
     }
 
     fn time(&self, at: Timestamp) -> String {
-        let format = if self.period.range.as_secs() > 24 * 3600 { "%a %H:%M" } else { "%H:%M" };
-        at.to_zoned_datetime(self.context.options.zone.clone()).strftime(format).to_string()
+        self.period.label(at, &self.context.options.zone)
     }
 
     /// Draws a chart with the times, the cursor and the marked part.
