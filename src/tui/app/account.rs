@@ -5,7 +5,7 @@ use std::mem;
 use super::{App, Page};
 use crate::control::worker::Command;
 use crate::model::cluster::DropletId;
-use crate::tui::overlays::InitHint;
+use crate::tui::overlays::init_hint;
 use crate::tui::pages::{AccountPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Task};
@@ -62,7 +62,9 @@ impl App {
         let Some(page) = self.page() else { return };
         let group =
             page.view.visible_groups().first().copied().unwrap_or(self.shared.settings.cluster);
-        self.overlay = Some(Box::new(InitHint::new(group, page.view.droplet())));
+        if let Some(hint) = init_hint(group, page.view.droplet(), &self.page_context()) {
+            self.overlay = Some(Box::new(hint));
+        }
     }
 
     /// Tells the control loop what is on the screen, since only that gets metrics.

@@ -15,6 +15,7 @@ mod palette;
 mod release;
 mod resize;
 mod setting;
+mod text;
 
 pub use auto::{auto_hint, toggle_auto};
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
@@ -22,10 +23,10 @@ pub use confirm::{Confirm, Question, confirm, confirm_put_back, confirm_replacem
 pub use event::EventDetails;
 pub use filter::{Filter, edit_request};
 pub use help::Help;
-pub use init::InitHint;
+pub use init::init_hint;
 pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
-pub use log_line::LineDetails;
+pub use log_line::show_log_line;
 pub use palette::palette;
 pub use release::{SnapshotList, describe_snapshots, roll_back};
 pub use resize::ResizeDialog;

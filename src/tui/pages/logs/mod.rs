@@ -30,7 +30,7 @@ use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{clock, date, fit};
 use crate::tui::headline::LogFinding;
-use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
+use crate::tui::overlays::{Filter, List, ListEntry, show_log_line};
 use crate::tui::status::figures::Figures;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, heading, indented, shorten, wrap};
@@ -282,10 +282,7 @@ impl LogsPage {
     }
 
     fn open_current(&self) -> Vec<Effect> {
-        self.current()
-            .map(|line| Effect::overlay(LineDetails::new(line.clone())))
-            .into_iter()
-            .collect()
+        Vec::from_iter(self.current().cloned().map(show_log_line))
     }
 
     /// Returns the moment one step earlier. In a busy log the step is shorter, so that it passes
