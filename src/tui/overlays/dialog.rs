@@ -1,4 +1,4 @@
-//! The frame and the buttons that all confirmations share.
+//! The frame, the buttons and the lines that all confirmations share.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -7,6 +7,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding};
 
 use crate::config::keymap::{KeyAction, KeyContext};
+use crate::io::cloud::ApiRequest;
 use crate::tui::view::{Context, Target};
 use crate::tui::widgets::{overlay_area, wrap};
 use crate::util::text::capitalize;
@@ -19,6 +20,22 @@ const FRAME_COLUMNS: u16 = 4;
 
 /// The rows of the border, the padding and the buttons.
 const FRAME_ROWS: usize = 5;
+
+pub fn warning(text: String, context: &Context) -> Line<'static> {
+    context.highlight(vec![Span::styled("! ", context.theme().warning), text.into()])
+}
+
+/// Lists what a dry run would send.
+pub fn list_requests<'a>(requests: impl IntoIterator<Item = &'a ApiRequest>) -> Vec<Line<'static>> {
+    let mut lines = vec!["These API requests would be sent:".bold().into()];
+    for request in requests {
+        lines.push(request.to_string().into());
+        if let Some(body) = &request.body {
+            lines.extend(format!("{body:#}").lines().map(|line| Line::from(line.to_owned())));
+        }
+    }
+    lines
+}
 
 pub fn count_rows(lines: &[Line], width: u16) -> usize {
     lines.iter().map(|line| wrap(line, width).len()).sum()

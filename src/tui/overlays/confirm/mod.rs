@@ -9,21 +9,23 @@ use std::time::{Duration, Instant};
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Stylize;
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 
 use text::{
     advise_protection, end_protection, explain_operation, explain_put_back, explain_replacement,
     explain_waiting, interrupt_jobs, quit,
 };
-pub(super) use text::{describe_request, opposite_advice, warnings};
+pub(super) use text::{opposite_advice, warnings};
 
 use super::ResizeDialog;
 use super::dialog::{
-    WIDTH, WIDTH_WITH_REQUESTS, draw_buttons, draw_frame, size_for, usual_buttons,
+    WIDTH, WIDTH_WITH_REQUESTS, draw_buttons, draw_frame, list_requests, size_for, usual_buttons,
+    warning,
 };
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Kind, PlannedDroplets};
 use crate::control::worker::{Command, WaitingChange};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
@@ -111,7 +113,7 @@ struct Dialog {
     text: String,
     warnings: Vec<String>,
     /// The API requests, in a dry run.
-    requests: Vec<String>,
+    requests: Vec<ApiRequest>,
     button: Option<&'static str>,
     effect: ConfirmedEffect,
 }
@@ -123,20 +125,15 @@ impl Dialog {
     }
 
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
-        let theme = context.theme();
-        let plain = |text: &str| Line::from(text.to_owned());
-        let mut lines: Vec<Line> = self.text.lines().map(plain).collect();
-
+        let mut lines: Vec<Line> =
+            self.text.lines().map(|text| context.highlight(text.to_owned())).collect();
         if !self.warnings.is_empty() {
             lines.push(Line::default());
+            lines.extend(self.warnings.iter().map(|text| warning(text.clone(), context)));
         }
-        for warning in &self.warnings {
-            lines.push(Line::from(vec![Span::styled("! ", theme.warning), warning.clone().into()]));
-        }
-        lines = lines.into_iter().map(|line| context.highlight(line)).collect();
         if !self.requests.is_empty() {
-            lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
-            lines.extend(self.requests.iter().flat_map(|request| request.lines()).map(plain));
+            lines.push(Line::default());
+            lines.extend(list_requests(&self.requests));
         }
         lines
     }
@@ -171,7 +168,7 @@ impl KeyOperation {
 pub fn confirm(operation: KeyOperation, droplet: Option<DropletId>) -> Vec<Effect> {
     vec![match operation.change(droplet) {
         Some(change) => confirm_change(change),
-        None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
+        None => Effect::info("Select a droplet first"),
     }]
 }
 
@@ -179,7 +176,7 @@ pub fn confirm(operation: KeyOperation, droplet: Option<DropletId>) -> Vec<Effec
 pub fn confirm_replacement(droplet: Option<DropletId>) -> Effect {
     match droplet {
         Some(id) => Effect::overlay(Confirm::new(Question::Replace(id))),
-        None => Effect::Toast(Level::Info, "Select a clone first".to_owned()),
+        None => Effect::info("Select a clone first"),
     }
 }
 

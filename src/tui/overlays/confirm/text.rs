@@ -8,7 +8,6 @@ use crate::control::scaling::{
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
-use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, PROTECT_TAG, Urgency};
 use crate::model::findings::Place;
 use crate::model::policy::{ScalingAction, Warning};
@@ -104,7 +103,7 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
         title: format!("{}?", capitalize(verb)),
         text: with_wait(outline, describe_wait(Urgency::Next, context)),
         warnings: warnings(context, summary.warnings.texts()),
-        requests: summary.requests.iter().map(describe_request).collect(),
+        requests: summary.requests,
         button: Some(verb),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(replace)],
@@ -230,11 +229,6 @@ fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
     wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
 }
 
-pub(in crate::tui::overlays) fn describe_request(request: &ApiRequest) -> String {
-    let body = request.body.as_ref().map_or_else(String::new, |body| format!("\n{body:#}"));
-    format!("{request}{body}")
-}
-
 /// Adds the snapshots that a release would delete to its plan, and returns them.
 fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnapshot> {
     let cluster = context.cluster;
@@ -283,7 +277,7 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         title: format!("{}?", change.title()),
         text: with_wait(effect, describe_turn(change, context)),
         warnings: warnings(context, cautions),
-        requests: plan.requests.iter().map(describe_request).collect(),
+        requests: plan.requests,
         button: Some(kind.button),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(run)],

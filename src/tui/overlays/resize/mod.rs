@@ -17,11 +17,12 @@ use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Block;
-use text::{Text, warning};
+use text::Text;
 
 use super::confirm::{NotConfirmed, TIME_TO_READ};
 use super::dialog::{
     WIDTH, WIDTH_WITH_REQUESTS, count_rows, draw_buttons, draw_frame, size_for, usual_buttons,
+    warning,
 };
 use super::{LimitsDialog, confirm_replacement};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};

@@ -15,7 +15,8 @@ use crate::model::cluster::{
 use crate::model::policy::{
     CapacityEstimate, CapacitySource, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
 };
-use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
+use crate::tui::overlays::confirm::{opposite_advice, warnings};
+use crate::tui::overlays::dialog::{list_requests, warning};
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::view::Context;
 use crate::tui::widgets::{Value, fit_span};
@@ -473,15 +474,6 @@ impl<'a> Text<'a> {
         }
         let limits = self.proposal.plan_of_limits();
         let plans = self.proposal.plan().into_iter().chain(&limits);
-
-        let mut lines = vec!["These API requests would be sent:".bold().into()];
-        for request in plans.flat_map(|plan| &plan.requests) {
-            lines.extend(describe_request(request).lines().map(|line| Line::from(line.to_owned())));
-        }
-        lines
+        list_requests(plans.flat_map(|plan| &plan.requests))
     }
-}
-
-pub fn warning(text: String, context: &Context) -> Line<'static> {
-    context.highlight(vec![Span::styled("! ", context.theme().warning), text.into()])
 }
