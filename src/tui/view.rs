@@ -236,6 +236,10 @@ impl<'a> Context<'a> {
         Some(&track.member)
     }
 
+    pub(super) fn is_releasing(&self) -> bool {
+        self.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some())
+    }
+
     /// Returns a droplet of the cluster, if it still exists.
     pub(super) fn current_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
         self.cluster.observation.as_ref()?.droplet(id)
@@ -243,9 +247,7 @@ impl<'a> Context<'a> {
 
     /// Returns the final logs of a droplet that no longer exists.
     pub(crate) fn final_logs(&self, id: DropletId) -> Option<&'a FinalLogs> {
-        let exists =
-            self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
-        if exists {
+        if self.current_droplet(id).is_some() {
             return None;
         }
         self.recorded?.final_logs(id)

@@ -126,9 +126,7 @@ pub fn describe_reason(context: &Context) -> Option<String> {
     let decision = context.cluster.decision.as_deref()?;
     let outlook = Outlook::new(decision, context);
     let mut sentences = vec![with_time(&outlook.reason, decision, context)];
-    if context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_none())
-        && outlook.obstacles.is_empty()
-    {
+    if !context.is_releasing() && outlook.obstacles.is_empty() {
         sentences.extend(context.cluster.remark().map(|remark| context.complete(&remark)));
     }
     Some(sentences.join(". "))

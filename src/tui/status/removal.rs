@@ -71,13 +71,11 @@ fn started_clones<'a>(context: &Context<'a>) -> Vec<LeavingClone<'a>> {
 }
 
 fn waiting_clones<'a>(context: &Context<'a>) -> Vec<LeavingClone<'a>> {
-    let cluster = context.cluster;
-    let Some(Change::Down(Selection::Droplets(ids))) = cluster.waiting_resize() else {
+    let Some(Change::Down(Selection::Droplets(ids))) = context.cluster.waiting_resize() else {
         return Vec::new();
     };
     let clones = ids.into_iter().map(|id| {
-        let droplet = cluster.observation.as_ref().and_then(|seen| seen.droplet(id));
-        let name = droplet.map_or("a new clone", |droplet| &droplet.name);
+        let name = context.current_droplet(id).map_or("a new clone", |droplet| &droplet.name);
         LeavingClone { id, name, stage: RemovalStage::Waiting }
     });
     clones.collect()

@@ -155,9 +155,7 @@ impl<'a> RunningOperation<'a> {
     pub fn steps(&self, context: &Context) -> Option<[Line<'static>; 2]> {
         let operation = &*self.state;
         // Another machine that moves no droplet during a release has no steps of its own to show.
-        let is_releasing =
-            context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
-        if is_releasing && self.machine.is_some() && operation.names().is_empty() {
+        if context.is_releasing() && self.machine.is_some() && operation.names().is_empty() {
             return None;
         }
 
@@ -216,10 +214,10 @@ impl<'a> RunningOperation<'a> {
 
         let kind = self.state.kind;
         // Another machine that moves no droplet during a release is probably judging it.
-        let is_releasing =
-            context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
-        let is_elsewhere = context.cluster.running().is_none();
-        if is_releasing && is_elsewhere && kind.direction == ScalingAction::NoChange {
+        if context.is_releasing()
+            && self.machine.is_some()
+            && kind.direction == ScalingAction::NoChange
+        {
             return String::new();
         }
 

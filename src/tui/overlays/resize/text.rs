@@ -18,6 +18,7 @@ use crate::model::policy::{
 use crate::tui::overlays::confirm::{opposite_advice, warnings};
 use crate::tui::overlays::dialog::{list_requests, warning};
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
+use crate::tui::status::figures::Figures;
 use crate::tui::view::Context;
 use crate::tui::widgets::{Value, fit_span};
 use crate::util::amount::{dollars, plural};
@@ -150,7 +151,7 @@ impl<'a> Text<'a> {
 
         // The number also counts droplets that are starting.
         let others = proposal.count_after().saturating_sub(possible);
-        if let Some(serving) = self.serving_now()
+        if let Some(serving) = Figures::now(self.context).serving()
             && serving != before
         {
             spans.push(self.remark(&format!("{serving} serving now")));
@@ -158,10 +159,6 @@ impl<'a> Text<'a> {
             spans.push(self.remark(&format!("and {others} not serving")));
         }
         self.row(if before < proposal.start.count { "Serving" } else { "Droplets" }, spans)
-    }
-
-    fn serving_now(&self) -> Option<usize> {
-        Some(self.context.cluster.observation.as_ref()?.serving().count())
     }
 
     /// Returns a symbol for each droplet, and for each free place up to the maximum.
@@ -261,7 +258,7 @@ impl<'a> Text<'a> {
     fn describe_basis(&self, metric: Metric) -> String {
         let history = self.context.cluster.observation.iter().flat_map(|seen| &seen.history);
         let newest = history.rev().find(|sample| sample.values.contains_key(&metric));
-        if let (Some(sample), Some(serving)) = (newest, self.serving_now())
+        if let (Some(sample), Some(serving)) = (newest, Figures::now(self.context).serving())
             && (sample.serving - serving as f64).abs() >= 0.5
         {
             return format!("measured with {:.0} serving", sample.serving);

@@ -28,7 +28,7 @@ pub fn lines(
 ) -> Vec<Line<'static>> {
     let id = member.droplet.id;
     // The recording has neither the size nor the addresses of a removed droplet.
-    let exists = context.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
+    let exists = context.current_droplet(id).is_some();
     let is_replay = context.live.is_some_and(Live::is_recorded);
     let detail =
         context.cluster.detail.as_deref().filter(|detail| detail.droplet == id && !is_replay);
