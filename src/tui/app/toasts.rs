@@ -8,6 +8,7 @@ use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{AppState, ClusterState, Event, EventKind, Topic, Witness};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
+use crate::tui::status::repeats_problem;
 use crate::tui::tab::Tab;
 use crate::tui::view::View;
 
@@ -51,16 +52,10 @@ fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
     let is_release_step = cluster.witness(event) == Some(Witness::Actor);
     let is_in_headline =
         matches!(cluster.topic(event), Some(Topic::Errors | Topic::ReleaseFailure));
-    if is_in_headline || cluster.is_ongoing(event) || (is_release_step && tab == Tab::Release) {
-        return true;
-    }
-    let EventKind::Finding { level, droplet, .. } = event.kind else { return false };
-    if let Some(cause) = cluster.cause()
-        && droplet.is_none_or(|id| cause.suspects.contains(&id))
-    {
-        return level >= Level::Warning;
-    }
-    cluster.problems(&[]).iter().any(|problem| problem.level == level && problem.droplet == droplet)
+    is_in_headline
+        || cluster.is_ongoing(event)
+        || (is_release_step && tab == Tab::Release)
+        || repeats_problem(event, cluster)
 }
 
 impl App {

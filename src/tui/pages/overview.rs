@@ -10,12 +10,12 @@ use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyOperation, PageName};
-use crate::control::worker::{Event, EventKind, Topic};
+use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
-use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::live::Live;
 use crate::tui::overlays::auto_hint;
+use crate::tui::status::repeats_problem;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
     DropletTable, PanelGrid, account, describe_limits, draw_notes, draw_program_totals, draw_story,
@@ -272,7 +272,11 @@ fn is_listed(event: &Event, context: &Context) -> bool {
     match event.kind {
         // The headline has no room for its reason.
         EventKind::OperationStarted { .. } => true,
-        EventKind::Finding { .. } if is_about_present_cause(event, context) => false,
+        EventKind::Finding { .. }
+            if context.harm().is_some() && repeats_problem(event, cluster) =>
+        {
+            false
+        }
         EventKind::FindingResolved { droplet, .. } => {
             let is_back = |later: &Event| {
                 matches!(later.kind, EventKind::Finding { .. })
@@ -284,16 +288,5 @@ fn is_listed(event: &Event, context: &Context) -> bool {
             !has_returned
         }
         _ => !cluster.is_ongoing(event),
-    }
-}
-
-/// Returns true for a warning about the harm, or about the suspect, that the headline names now.
-fn is_about_present_cause(event: &Event, context: &Context) -> bool {
-    if event.level() < Level::Warning || context.harm().is_none() {
-        return false;
-    }
-    match event.kind.droplet() {
-        Some(id) => context.cause().is_some_and(|cause| cause.suspects.contains(&id)),
-        None => matches!(context.cluster.topic(event), Some(Topic::Errors | Topic::Stall)),
     }
 }

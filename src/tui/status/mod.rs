@@ -18,7 +18,7 @@ use ratatui::text::Span;
 use super::Theme;
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
-use crate::control::worker::{ClusterState, ConnectionState};
+use crate::control::worker::{ClusterState, ConnectionState, Event, EventKind};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
@@ -336,6 +336,17 @@ pub(super) fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool 
     let is_only_stuck = cluster.observation.as_ref().is_some_and(|seen| seen.is_only_stuck());
     let kind = problem.finding_kind();
     is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
+}
+
+/// Returns true for a finding that the likely cause or one of the present problems stands for.
+pub(super) fn repeats_problem(event: &Event, cluster: &ClusterState) -> bool {
+    let EventKind::Finding { level, droplet, .. } = event.kind else { return false };
+    if let Some(cause) = cluster.cause()
+        && droplet.is_none_or(|id| cause.suspects.contains(&id))
+    {
+        return level >= Level::Warning;
+    }
+    cluster.problems(&[]).iter().any(|problem| problem.level == level && problem.droplet == droplet)
 }
 
 /// Returns the reason why the cluster cannot be read.

@@ -334,6 +334,22 @@ fn a_message_does_not_repeat_what_the_open_page_shows() {
     }
 }
 
+#[test]
+fn the_events_of_the_overview_leave_a_lasting_harm_to_the_headline() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.update(|state| {
+        let text = "40% of the requests fail".to_owned();
+        let kind =
+            EventKind::Finding { level: dropscale::findings::Level::Warning, droplet: None, text };
+        let event = dropscale::worker::Event { id: 99, at: fixtures::now(), kind, count: 1 };
+        Arc::make_mut(&mut state.clusters[0].events).push(event);
+    });
+    screen.expect("12:00:00 ! 40% of the requests fail");
+    screen.update_observation(why::fail_requests);
+    screen.expect("✗ 40% of requests fail");
+    screen.expect_absent("40% of the requests fail");
+}
+
 pub fn snapshot(name: &str, screen: &Screen) {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, screen.text());
