@@ -3,7 +3,7 @@
 
 use ratatui::Frame;
 use ratatui::layout::{Margin, Rect};
-use ratatui::style::{Color, Style, Stylize};
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::graph::{Curve, GUIDE, Graph};
@@ -135,29 +135,12 @@ impl<'a> Chart<'a> {
 
     /// Writes a time below the value with this index, unless another one is in the way.
     pub fn draw_time(&self, frame: &mut Frame, index: usize, text: &str, style: Style) {
-        let area = self.graph.area;
-        let text = Span::styled(format!(" {text} "), style);
-        let width = u16::try_from(text.width()).unwrap_or(u16::MAX);
-        if area.is_empty() || width > area.width {
-            return;
-        }
-
-        let centered = self.graph.x_of(index).saturating_sub(width / 2);
-        let x = centered.clamp(area.x - 1, area.right() - width);
-        write_into_border(frame, Rect { x, y: area.bottom(), width, height: 1 }, &text);
-    }
-
-    /// Draws a vertical line through the value with this index.
-    pub fn draw_cursor(&self, frame: &mut Frame, index: usize) {
-        let column = Rect { x: self.graph.x_of(index), width: 1, ..self.graph.area }
-            .intersection(self.graph.area);
-        for position in column.positions() {
-            let cell = &mut frame.buffer_mut()[position];
-            if matches!(cell.symbol(), " " | GUIDE) {
-                cell.set_symbol("│");
-            }
-            cell.set_style(Style::reset().fg(Color::Reset));
-        }
+        draw_time(
+            frame,
+            self.graph.area,
+            self.graph.x_of(index),
+            &Span::styled(format!(" {text} "), style),
+        );
     }
 
     /// Marks the values between two indices in the top row.
@@ -184,8 +167,27 @@ impl<'a> Chart<'a> {
     }
 }
 
-/// Writes a text into a horizontal border, unless it would touch another text.
-pub(super) fn write_into_border(frame: &mut Frame, place: Rect, text: &Span) {
+/// Draws a vertical line through the values.
+pub(super) fn draw_cursor(frame: &mut Frame, values: Rect, x: u16) {
+    let column = Rect { x, width: 1, ..values }.intersection(values);
+    for position in column.positions() {
+        let cell = &mut frame.buffer_mut()[position];
+        if matches!(cell.symbol(), " " | GUIDE) {
+            cell.set_symbol("│");
+        }
+        cell.set_style(Style::reset());
+    }
+}
+
+/// Writes a text into the border below a column of the values, unless it would touch another text.
+pub(super) fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: &Span) {
+    let width = u16::try_from(text.width()).unwrap_or(u16::MAX);
+    if values.is_empty() || width > values.width {
+        return;
+    }
+
+    let x = x.saturating_sub(width / 2).clamp(values.x - 1, values.right() - width);
+    let place = Rect { x, y: values.bottom(), width, height: 1 };
     let buffer = frame.buffer_mut();
     let is_free = |x| buffer.cell((x, place.y)).is_some_and(|cell| cell.symbol() == "─");
     if (place.x - 1..=place.right()).all(is_free) {

@@ -10,7 +10,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
-use super::chart::write_into_border;
+use super::chart::{draw_cursor, draw_time};
 use super::graph::{Curve, Graph, highest};
 use super::lanes::{GAP, LaneRow, LaneRows};
 use super::{ChartSubject, Period, note, panel, value};
@@ -365,26 +365,8 @@ fn beside_label(area: Rect, label_width: u16) -> Rect {
     Rect { x: area.x + label_width, width: area.width.saturating_sub(label_width), ..area }
 }
 
-fn draw_cursor(frame: &mut Frame, values: Rect, x: u16) {
-    let column = Rect { x, width: 1, ..values }.intersection(values);
-    for position in column.positions() {
-        let cell = &mut frame.buffer_mut()[position];
-        if cell.symbol() == " " {
-            cell.set_symbol("│");
-        }
-        cell.set_style(Style::reset());
-    }
-}
-
 fn to_u16(count: usize) -> u16 {
     u16::try_from(count).unwrap_or(u16::MAX)
-}
-
-/// Writes a text into the border below a column, unless another one is in the way.
-fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: &Span) {
-    let width = to_u16(text.width());
-    let x = x.saturating_sub(width / 2).min(values.right().saturating_sub(width)).max(1);
-    write_into_border(frame, Rect { x, y: values.bottom(), width, height: 1 }, text);
 }
 
 /// Returns the charts that have a source, the most important first.

@@ -12,7 +12,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use self::guide::Guide;
-use super::chart::{Chart, Heading, round_up};
+use super::chart::{Chart, Heading, draw_cursor, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value, value_at};
 use crate::model::cluster::{Busy, Member, Metric, Series};
@@ -364,7 +364,7 @@ impl<'a> Charts<'a> {
             chart.draw_span(frame, [index_of(start).unwrap_or(0), last], name);
         }
         if let Some(index) = self.figures.moment.and_then(index_of) {
-            chart.draw_cursor(frame, index);
+            draw_cursor(frame, chart.graph.area, chart.graph.x_of(index));
         }
 
         let label = self.context.theme().label;
