@@ -1,7 +1,5 @@
 //! What keys do on every page.
 
-use std::time::Duration;
-
 use super::App;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::worker::Command;
@@ -15,6 +13,7 @@ use crate::tui::overlays::{
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task, View};
+use crate::tui::widgets::next_period;
 
 impl App {
     /// What a key does unless the view in front handles it.
@@ -86,8 +85,10 @@ impl App {
                 self.set_paused(!self.shared.is_paused);
                 Vec::new()
             }
-            KeyAction::ShorterRange => vec![shorter_range(context.settings.range)],
-            KeyAction::LongerRange => vec![longer_range(context.settings.range)],
+            KeyAction::ShorterRange | KeyAction::LongerRange => {
+                let ranges = Settings::RANGES.map(|(_, range)| range);
+                vec![next_period(action, &ranges, context.settings.range, Effect::SetRange)]
+            }
 
             KeyAction::Palette => vec![Effect::overlay(palette(&context))],
             KeyAction::Help => vec![Effect::overlay(Help::new(self.page_hints()))],
@@ -218,9 +219,7 @@ fn select_for_replacement(id: DropletId, context: &Context) -> Vec<Effect> {
 }
 
 fn is_clone(context: &Context, id: DropletId) -> bool {
-    let member =
-        context.cluster.observation.as_ref().and_then(|observation| observation.member(id));
-    member.is_some_and(|member| member.role == Role::Clone)
+    context.member(id).is_some_and(|member| member.role == Role::Clone)
 }
 
 fn export(view: &dyn View, context: &Context) -> Effect {
@@ -228,18 +227,4 @@ fn export(view: &dyn View, context: &Context) -> Effect {
         return Effect::info("There is nothing to save here yet");
     };
     Effect::overlay(choose_export(context, &name, records, view.report(context)))
-}
-
-fn shorter_range(current: Duration) -> Effect {
-    match Settings::RANGES.into_iter().rfind(|(_, range)| *range < current) {
-        Some((_, range)) => Effect::SetRange(range),
-        None => Effect::info("This is the shortest period"),
-    }
-}
-
-fn longer_range(current: Duration) -> Effect {
-    match Settings::RANGES.into_iter().find(|(_, range)| *range > current) {
-        Some((_, range)) => Effect::SetRange(range),
-        None => Effect::info("This is the longest period"),
-    }
 }

@@ -24,9 +24,6 @@ use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
 use crate::util::sort::Sort;
 
-/// The seconds for each dot of a chart, at each zoom level.
-const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
-
 /// The seconds by which Page Up and Page Down move through the samples.
 const PAGE_S: i64 = 60;
 
@@ -253,21 +250,4 @@ pub fn time_hints(context: &Context) -> &'static [Hint] {
         ],
         Some(_) => &[(KeyAction::Left, "earlier")],
     }
-}
-
-/// Handles the keys that change the period of the charts.
-pub fn zoom(action: KeyAction, live: &Live) -> Option<Vec<Effect>> {
-    let current = live.seconds_per_dot;
-    let effect = match action {
-        KeyAction::LongerRange => match ZOOMS_S.into_iter().find(|zoom| *zoom > current) {
-            Some(zoom) => Effect::ZoomLive(zoom),
-            None => Effect::info("This is the longest period"),
-        },
-        KeyAction::ShorterRange => match ZOOMS_S.into_iter().rfind(|zoom| *zoom < current) {
-            Some(zoom) => Effect::ZoomLive(zoom),
-            None => Effect::info("This is the shortest period"),
-        },
-        _ => return None,
-    };
-    Some(vec![effect])
 }

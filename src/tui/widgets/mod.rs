@@ -33,7 +33,7 @@ pub use graph::Curve;
 pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};
 pub use notes::{draw_notes, draw_notes_within};
-pub use period::{Period, end_with, value_at};
+pub use period::{Period, end_with, next_period, value_at};
 pub use programs::{draw_program_totals, draw_programs};
 pub use progress::{RunningOperation, describe_release, put_back_hint, waiting_change};
 use ratatui::Frame;

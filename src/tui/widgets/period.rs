@@ -6,9 +6,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::config::keymap::KeyAction;
 use crate::model::cluster::{Busy, Sample, Series, elapsed, last};
 use crate::tui::format::local_time;
-use crate::tui::view::Context;
+use crate::tui::view::{Context, Effect};
 
 /// Samples are connected if they are at most this many intervals apart. A longer break is a gap.
 const MAX_DISTANCE: i64 = 2;
@@ -218,6 +219,24 @@ pub fn value_at(series: &Series, at: Timestamp) -> Option<f64> {
     let samples = series.samples();
     let (earlier, later) = samples.split_at(samples.partition_point(|sample| sample.at < at));
     Period::estimate(earlier, later, at.as_millisecond(), |_, after, _| after.value)
+}
+
+/// Handles the key for a longer or a shorter period. `periods` starts with the shortest.
+pub fn next_period<T: Copy + Ord>(
+    action: KeyAction,
+    periods: &[T],
+    current: T,
+    set: fn(T) -> Effect,
+) -> Effect {
+    let (next, end) = if action == KeyAction::LongerRange {
+        (periods.iter().find(|period| **period > current), "longest")
+    } else {
+        (periods.iter().rfind(|period| **period < current), "shortest")
+    };
+    match next {
+        Some(period) => set(*period),
+        None => Effect::info(format!("This is the {end} period")),
+    }
 }
 
 fn step_covering(duration: Duration) -> Option<Duration> {

@@ -13,10 +13,10 @@ use crate::io::live::Gauge;
 use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::live::{
-    describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom,
+use crate::tui::widgets::live::{describe_coverage, draw_chart, move_in_time, notices, time_hints};
+use crate::tui::widgets::{
+    ColumnSet, DropletTable, PanelGrid, draw_notes, draw_program_totals, next_period,
 };
-use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_notes, draw_program_totals};
 
 /// The minimum page height at which anomalies get two rows instead of one.
 const MIN_HEIGHT_WITH_TWO_NOTES: u16 = 28;
@@ -26,6 +26,9 @@ const WIDE: u16 = 170;
 const PROGRAMS_WIDTH: u16 = 80;
 
 const MIN_CHART_ROWS: u16 = 5;
+
+/// The seconds for each dot of a chart, at each zoom level.
+const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
 
 /// The charts of the cluster, each with the width of the page from which on it is shown.
 const CHARTS: [(Gauge, u16); 4] =
@@ -106,9 +109,14 @@ impl View for LivePage {
             return Some(effects);
         }
         if let Some(live) = context.live
-            && let Some(effects) = zoom(action, live)
+            && matches!(action, KeyAction::ShorterRange | KeyAction::LongerRange)
         {
-            return Some(effects);
+            return Some(vec![next_period(
+                action,
+                &ZOOMS_S,
+                live.seconds_per_dot,
+                Effect::ZoomLive,
+            )]);
         }
         self.droplets.handle_key(action, context)
     }
