@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::model::cluster::{Bill, Cost, format_duration};
+use crate::model::cluster::{Bill, Cost, Size, format_duration};
 use crate::util::amount::dollars;
 pub use crate::util::text::{fit, fit_name};
 
@@ -60,6 +60,10 @@ pub fn age(age: Duration) -> String {
 /// Formats a monthly cost. A lower bound starts with `≥`.
 pub fn monthly(cost: &Cost) -> String {
     format!("{}{}", if cost.unknown > 0 { "≥" } else { "" }, dollars(cost.monthly))
+}
+
+pub fn monthly_price(size: &Size) -> String {
+    size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)))
 }
 
 /// Formats an amount of a bill. A lower bound starts with `≥`.

@@ -222,6 +222,11 @@ impl<'a> Context<'a> {
         self.live.filter(|live| live.timeline.is_past())
     }
 
+    /// Returns true while a recording plays in place of the live samples.
+    pub(super) fn is_replay(&self) -> bool {
+        self.live.is_some_and(Live::is_recorded)
+    }
+
     /// Returns the earlier moment to which the live samples or the cursor have been moved.
     pub(crate) fn moment(&self) -> Option<Timestamp> {
         self.past().and_then(Live::moment).or(self.settings.cursor)

@@ -13,7 +13,6 @@ use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::GroupId;
 use crate::model::findings::Level;
 use crate::tui::format::{age, fit, fit_name, monthly};
-use crate::tui::live::Live;
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::outdated_for;
 use crate::tui::status::{Status, stale_for};
@@ -372,9 +371,8 @@ fn badges(context: &Context) -> Vec<Span<'static>> {
     let theme = context.theme();
     let mut spans = Vec::new();
     if context.is_paused {
-        let is_replay = context.live.is_some_and(Live::is_recorded);
         spans.extend(live_status(context));
-        spans.push(badge(if is_replay { " REPLAY " } else { " FROZEN " }, theme.warning));
+        spans.push(badge(if context.is_replay() { " REPLAY " } else { " FROZEN " }, theme.warning));
     }
 
     if context.cluster.group.is_some() {

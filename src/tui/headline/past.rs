@@ -13,7 +13,6 @@ use crate::model::cluster::Metric;
 use crate::model::findings::Level;
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::tui::format::clock_or_day;
-use crate::tui::live::Live;
 use crate::tui::status::figures::Figures;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
@@ -144,7 +143,7 @@ fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
     };
 
     // A replay refuses every change, because its droplets may be gone.
-    if context.live.is_some_and(Live::is_recorded) {
+    if context.is_replay() {
         row.take_right();
     }
     row

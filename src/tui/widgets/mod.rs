@@ -26,9 +26,7 @@ pub use advice::{command_style, highlight_commands, shorten};
 pub use chart::{Chart, Heading};
 pub use charts::{ChartSubject, Charts, describe_limits};
 pub use cursor::TimeCursor;
-pub use droplets::{
-    ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,
-};
+pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records};
 pub use graph::Curve;
 pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};

@@ -10,11 +10,9 @@ use crate::model::cluster::{
     LabelledSeries, Member, Metric, Role, Size, Unit, elapsed, format_duration, is_reserved_tag,
 };
 use crate::model::findings::Level;
-use crate::tui::format::{UNKNOWN, age, date};
-use crate::tui::live::Live;
+use crate::tui::format::{UNKNOWN, age, date, monthly_price};
 use crate::tui::view::Context;
 use crate::tui::widgets::{fact, value};
-use crate::util::amount::dollars;
 use crate::util::sort::Sort;
 
 const MAX_DISKS: usize = 3;
@@ -29,7 +27,7 @@ pub fn lines(
     let id = member.droplet.id;
     // The recording has neither the size nor the addresses of a removed droplet.
     let exists = context.current_droplet(id).is_some();
-    let is_replay = context.live.is_some_and(Live::is_recorded);
+    let is_replay = context.is_replay();
     let detail =
         context.cluster.detail.as_deref().filter(|detail| detail.droplet == id && !is_replay);
 
@@ -84,8 +82,6 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
             Role::Guest => "unmanaged, never changed by dropscale",
         }
     };
-    let price =
-        size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
 
     let mut addresses: Vec<_> = droplet.addresses.iter().collect();
     addresses.stable_sort_by_key(|address| !address.public);
@@ -93,7 +89,7 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
 
     [
         fact(theme, "Role", role),
-        fact(theme, "Size", format!("{}, {price}", describe_size(size))),
+        fact(theme, "Size", format!("{}, {}", describe_size(size), monthly_price(size))),
         fact(theme, "Addresses", join(&public_first)),
     ]
 }

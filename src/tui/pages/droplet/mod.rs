@@ -16,14 +16,13 @@ use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{Advice, DropletId, Member, Metric};
 use crate::model::findings::{Level, Notice};
 use crate::tui::export::Records;
-use crate::tui::live::Live;
 use crate::tui::overlays::confirm;
 use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
-    Charts, PAGE_ROWS, draw_notes_within, draw_programs, droplet_metrics, panel, public_address,
-    scrolled, scrolled_text, value,
+    Charts, PAGE_ROWS, draw_notes_within, draw_programs, droplet_metrics, panel, scrolled,
+    scrolled_text, value,
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -69,7 +68,7 @@ fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
     let mut texts = Vec::new();
     let mut add = |label, text: &str| texts.push((label, clean(text).into_owned()));
 
-    if let Some(address) = public_address(member) {
+    if let Some(address) = member.droplet.public_ip() {
         add("public address", address);
     }
     if let Some(address) = droplet.addresses.iter().find(|address| !address.public) {
@@ -155,9 +154,8 @@ impl DropletPage {
         lines: &[Line],
     ) {
         let theme = context.theme();
-        let is_recorded = context.live.is_some_and(Live::is_recorded);
         let mut title = vec![member.droplet.name.clone().bold()];
-        if !is_recorded {
+        if !context.is_replay() {
             title.extend([" ".into(), Status::of_shown_droplet(member, context).span(theme)]);
         }
 
@@ -310,8 +308,8 @@ impl View for DropletPage {
         let below_notes =
             draw_notes_within(frame, area, context, MAX_NOTE_ROWS, &self.notes(context));
 
-        let is_replay = context.live.is_some_and(Live::is_recorded);
-        let has_logs = sample.is_some() && !is_replay && area.height >= MIN_HEIGHT_WITH_LOGS;
+        let has_logs =
+            sample.is_some() && !context.is_replay() && area.height >= MIN_HEIGHT_WITH_LOGS;
         let body = self.draw_logs(frame, below_notes, context, has_logs);
 
         let facts_area = match sample {

@@ -342,7 +342,7 @@ impl<'a> DropletTable<'a> {
             Column::Price => {
                 droplet.size.price.map_or(UNKNOWN.to_owned(), |price| dollars(price.monthly)).into()
             }
-            Column::Address => public_address(member).unwrap_or(UNKNOWN).to_owned().into(),
+            Column::Address => member.droplet.public_ip().unwrap_or(UNKNOWN).to_owned().into(),
             Column::Version => {
                 fit_name(version(member, context).as_deref().unwrap_or(UNKNOWN), width.into())
                     .into()
@@ -601,11 +601,6 @@ fn observed_at(context: &Context) -> Timestamp {
     context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at)
 }
 
-/// Returns the first public IPv4 address of a droplet, or any other public one.
-pub fn public_address(member: &Member) -> Option<&str> {
-    member.droplet.public_ip()
-}
-
 /// Returns the droplets as they are listed, with all columns.
 pub fn droplet_records(context: &Context) -> Records {
     let columns = Column::all();
@@ -634,7 +629,7 @@ fn exported_value(table: &DropletTable, member: &Member, column: Column) -> serd
         Column::Metric(metric) => json!(Value::of_droplet(context, metric, member).get()),
         Column::Age => json!(elapsed(droplet.created_at, observed_at(context)).as_secs()),
         Column::Price => json!(droplet.size.price.map(|price| price.monthly)),
-        Column::Address => json!(public_address(member)),
+        Column::Address => json!(member.droplet.public_ip()),
         Column::Program => {
             json!(busiest_program(member, context).map(|program| &*program.name))
         }

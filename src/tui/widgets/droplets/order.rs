@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
-use super::{busiest_program, public_address, version};
+use super::{busiest_program, version};
 use crate::config::column::Column;
 use crate::model::cluster::{Member, Outliers};
 use crate::model::findings::Level;
@@ -101,7 +101,7 @@ impl SortKey {
             ),
             Column::Role => Self::Text(member.role.word().to_owned()),
             Column::Address => {
-                Self::Address(public_address(member).and_then(|address| address.parse().ok()))
+                Self::Address(member.droplet.public_ip().and_then(|address| address.parse().ok()))
             }
             Column::Status => {
                 Self::worst_first(Status::of_droplet(member, context.cluster).level as u8)

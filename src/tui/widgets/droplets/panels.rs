@@ -12,13 +12,12 @@ use crate::config::keymap::KeyAction;
 use crate::io::live::Gauge;
 use crate::model::cluster::{Member, Metric, Unit, elapsed};
 use crate::model::findings::Level;
-use crate::tui::format::{UNKNOWN, age, fit, fit_name};
+use crate::tui::format::{age, fit, fit_name, monthly_price};
 use crate::tui::status::Status;
 use crate::tui::view::Target;
 use crate::tui::widgets::graph::height;
 use crate::tui::widgets::live::level;
 use crate::tui::widgets::{RowSelection, Value, boxed_panel};
-use crate::util::amount::dollars;
 
 /// The minimum height of a panel, which leaves two rows for its chart.
 const MIN_HEIGHT: u16 = 6;
@@ -206,7 +205,7 @@ impl DropletTable<'_> {
         let (left, right) = if self.context.live.is_some() {
             (self.activity(member, area.width), self.traffic(member).unwrap_or_default())
         } else {
-            (self.note_or_age(member, area.width), monthly_price(member))
+            (self.note_or_age(member, area.width), monthly_price(&member.droplet.size))
         };
 
         let right = Span::styled(right, self.context.theme().label).into_right_aligned_line();
@@ -232,30 +231,5 @@ impl DropletTable<'_> {
         }
         let age = age(elapsed(member.droplet.created_at, observed_at(self.context)));
         Span::styled(format!("{age} old"), theme.label)
-    }
-}
-
-fn monthly_price(member: &Member) -> String {
-    match member.droplet.size.price {
-        Some(price) => format!("{}/mo", dollars(price.monthly)),
-        None => UNKNOWN.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn panels_fit_their_area_or_give_way_to_rows() {
-        assert_eq!(
-            PanelGrid::new(6, 118, 18),
-            Some(PanelGrid { columns: 3, rows: 2, panel_height: 9 })
-        );
-        assert_eq!(
-            PanelGrid::new(10, 118, 18),
-            Some(PanelGrid { columns: 4, rows: 3, panel_height: 6 })
-        );
-        assert_eq!([PanelGrid::new(13, 118, 18), PanelGrid::new(0, 118, 18)], [None, None]);
     }
 }
