@@ -9,13 +9,13 @@ use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::worker::{ClusterState, ConnectionState};
+use crate::control::worker::ClusterState;
 use crate::model::cluster::GroupId;
 use crate::model::findings::Level;
 use crate::tui::format::{age, fit, fit_name, monthly};
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::outdated_for;
-use crate::tui::status::{Status, stale_for};
+use crate::tui::status::{Status, is_disconnected, stale_for};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Target};
 use crate::tui::widgets::live::live_status;
@@ -351,10 +351,6 @@ fn describe_other_clusters(context: &Context, room: usize) -> Option<Span<'stati
         _ => format!("  ✗ {} other clusters", texts.len()),
     };
     Some(Span::styled(text, context.theme().error).bold())
-}
-
-fn is_disconnected(cluster: &ClusterState) -> bool {
-    matches!(cluster.connection, ConnectionState::Failing { .. })
 }
 
 fn badge(text: &str, style: Style) -> Span<'static> {

@@ -3,13 +3,12 @@
 use super::news::News;
 use super::row::{Part, Priority, Row};
 use super::{Viewpoint, harm};
-use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Advice, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::ScalingAction;
-use crate::tui::status::Status;
 use crate::tui::status::figures::Figures;
 use crate::tui::status::health::outdated_for;
+use crate::tui::status::{Status, connection_problem};
 use crate::tui::view::Context;
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
@@ -24,7 +23,7 @@ pub struct Lead {
 /// Describes the worst trouble, and takes what it tells out of `news`.
 pub fn describe_trouble(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Lead> {
     let context = viewpoint.context;
-    if let ConnectionState::Failing { error, .. } = &context.cluster.connection {
+    if let Some(error) = connection_problem(context.cluster) {
         let mut row = start(Level::Error, "No connection", context);
         let error = context.highlight(context.complete(&context.sentence(error)));
         row.add(Part::new(Priority::Always, error));

@@ -1,7 +1,6 @@
 //! The published assessment, as far as it is still current, and corrected by live metrics.
 
-use super::stale_for;
-use crate::control::worker::ConnectionState;
+use super::{is_disconnected, stale_for};
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::LikelyCause;
 use crate::model::policy::{Assessment, CapacityEstimate, Harm};
@@ -11,8 +10,7 @@ use crate::tui::widgets::Value;
 impl<'a> Context<'a> {
     /// Returns the assessment, unless its data is outdated.
     fn current_assessment(&self) -> Option<&'a Assessment> {
-        let is_failing = matches!(self.cluster.connection, ConnectionState::Failing { .. });
-        if is_failing || stale_for(self.cluster, self.now).is_some() {
+        if is_disconnected(self.cluster) || stale_for(self.cluster, self.now).is_some() {
             return None;
         }
         self.cluster.assessment()

@@ -325,8 +325,7 @@ fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
 pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     let observation = cluster.observation.as_ref()?;
     let age = elapsed(observation.at, now);
-    let is_failing = matches!(cluster.connection, ConnectionState::Failing { .. });
-    let intervals = if is_failing { 2 } else { 4 };
+    let intervals = if is_disconnected(cluster) { 2 } else { 4 };
     let limit = observation.refresh_interval(cluster.spec.timing.poll) * intervals;
     (age > limit.max(Duration::from_secs(5))).then_some(age)
 }
@@ -350,7 +349,11 @@ pub(super) fn repeats_problem(event: &Event, cluster: &ClusterState) -> bool {
 }
 
 /// Returns the reason why the cluster cannot be read.
-pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
+pub fn connection_problem(cluster: &ClusterState) -> Option<&str> {
     let ConnectionState::Failing { error, .. } = &cluster.connection else { return None };
-    Some((Level::Error, error.clone()))
+    Some(error)
+}
+
+pub fn is_disconnected(cluster: &ClusterState) -> bool {
+    connection_problem(cluster).is_some()
 }

@@ -26,17 +26,14 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     let cluster = context.cluster;
     let theme = context.theme();
     let mut lines = Vec::new();
-    if let Some((_, error)) = connection_problem(cluster) {
-        lines.push(Line::styled(error, theme.error));
+    if let Some(error) = connection_problem(cluster) {
+        lines.push(Line::styled(error.to_owned(), theme.error));
     }
 
     let mut warnings = Vec::new();
     for problem in context.problems().iter() {
         if problem.level == Level::Error {
-            lines.push(Line::from(vec![
-                Span::styled("✗ ", theme.error),
-                problem.what.clone().into(),
-            ]));
+            lines.push(Line::from(vec![theme.mark(Level::Error), problem.what.clone().into()]));
         } else {
             warnings.push(problem.what.clone());
         }

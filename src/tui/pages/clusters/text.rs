@@ -62,8 +62,8 @@ struct ProblemLine {
 }
 
 fn worst_problem(context: &Context) -> Option<ProblemLine> {
-    let (level, text) = if let Some((level, error)) = connection_problem(context.cluster) {
-        (level, context.complete(&error))
+    let (level, text) = if let Some(error) = connection_problem(context.cluster) {
+        (Level::Error, context.complete(error))
     } else {
         let problems = context.problems();
         let is_serious =

@@ -17,6 +17,7 @@ use serde_json::json;
 use super::events::last_event_lines;
 use crate::config::keymap::KeyAction;
 use crate::control::worker::{Event, EventKind};
+use crate::model::findings::Level;
 use crate::model::policy::{Rule, ScalingAction};
 use crate::tui::export::Records;
 use crate::tui::headline::{self, News, Viewpoint, describe_reason};
@@ -86,9 +87,9 @@ fn chart_subject(context: &Context) -> ChartSubject {
 
 fn problem_list(page: &WhyPage, context: &Context) -> Panel {
     let mut lines = Vec::new();
-    if let Some((level, error)) = connection_problem(context.cluster) {
-        let symbol = context.theme().mark(level);
-        lines.push(context.highlight(vec![symbol, context.complete(&error).into()]));
+    if let Some(error) = connection_problem(context.cluster) {
+        let symbol = context.theme().mark(Level::Error);
+        lines.push(context.highlight(vec![symbol, context.complete(error).into()]));
     }
 
     let named = headline::named(Viewpoint::of_page(page, Tab::Why, context));
