@@ -7,7 +7,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::graph::{Curve, GUIDE, Graph};
-use super::{note, panel};
+use super::{draw_placeholder, note, panel};
 use crate::tui::Theme;
 use crate::tui::format::fit;
 use crate::tui::view::Context;
@@ -67,7 +67,7 @@ impl<'a> Chart<'a> {
         }
         if values.iter().all(Option::is_none) {
             let inner = self.area.inner(Margin::new(1, 1));
-            frame.render_widget(Line::styled("no data", self.theme.label).centered(), inner);
+            draw_placeholder(frame, inner, self.theme, "no data");
             return;
         }
 

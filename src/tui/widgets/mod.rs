@@ -91,6 +91,11 @@ pub fn indented(area: Rect) -> Rect {
     area.inner(Margin::new(1, 0))
 }
 
+/// Says why an area is empty.
+pub fn draw_placeholder(frame: &mut Frame, area: Rect, theme: &Theme, text: &str) {
+    frame.render_widget(Line::styled(text, theme.label).centered(), area);
+}
+
 /// Returns the height of some lines.
 pub fn rows_of<T>(lines: &[T]) -> u16 {
     u16::try_from(lines.len()).unwrap_or(u16::MAX)

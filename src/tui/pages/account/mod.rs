@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use foot::Foot;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::droplet::best_copyable_text;
@@ -19,7 +18,9 @@ use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::account::configured_cluster;
-use crate::tui::widgets::{DropletTable, RowSelection, droplet_records, indented, rows_of};
+use crate::tui::widgets::{
+    DropletTable, RowSelection, draw_placeholder, droplet_records, indented, rows_of,
+};
 
 #[derive(Default)]
 pub struct AccountPage {
@@ -160,10 +161,7 @@ impl AccountPage {
         table.draw_rows(frame, header, &droplets, self.selection.id());
 
         if rows.is_empty() && !context.filter.is_empty() {
-            frame.render_widget(
-                Line::styled("No droplet matches the filter", context.theme().label).centered(),
-                body,
-            );
+            draw_placeholder(frame, body, context.theme(), "No droplet matches the filter");
         }
     }
 

@@ -30,7 +30,8 @@ use crate::tui::export::report::markdown;
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
-    RowSelection, Timeline, draw_moment, draw_notes, note, panel, sample_near, wrap,
+    RowSelection, Timeline, draw_moment, draw_notes, draw_placeholder, note, panel, sample_near,
+    wrap,
 };
 use crate::util::advice::add_flags;
 use crate::util::amount::plural;
@@ -532,7 +533,7 @@ impl View for EventsPage {
         }
         if rows.is_empty() && !context.is_loading_past() {
             let text = if filter.is_empty() { NO_EVENTS } else { "No event matches the filter" };
-            frame.render_widget(Line::styled(text, theme.label).centered(), inner);
+            draw_placeholder(frame, inner, theme, text);
         }
     }
 }

@@ -33,7 +33,7 @@ use crate::tui::headline::LogFinding;
 use crate::tui::overlays::{Filter, List, ListEntry, show_log_line};
 use crate::tui::status::figures::Figures;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{RowSelection, heading, indented, shorten, wrap};
+use crate::tui::widgets::{RowSelection, draw_placeholder, heading, indented, shorten, wrap};
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
@@ -498,10 +498,7 @@ impl LogsPage {
         let indices = self.indices();
         let height = usize::from(area.height);
         if indices.is_empty() {
-            frame.render_widget(
-                Line::styled(self.explain_emptiness(context), context.theme().label).centered(),
-                area,
-            );
+            draw_placeholder(frame, area, context.theme(), &self.explain_emptiness(context));
         }
 
         let first = match &mut self.selection {

@@ -20,7 +20,8 @@ use serde_json::json;
 use super::graph::{Curve, Graph, highest};
 use super::live::droplet_values;
 use super::{
-    Period, RowSelection, Value, end_with, heading, highlight_row, indented, note, panel, value,
+    Period, RowSelection, Value, draw_placeholder, end_with, heading, highlight_row, indented,
+    note, panel, value,
 };
 use crate::config::column::Column;
 use crate::control::worker::ClusterState;
@@ -143,10 +144,7 @@ impl<'a> DropletTable<'a> {
             rows.into_iter().map(|(row, index)| (row, self.members[index])).collect();
         self.draw_rows(frame, header, &rows, selection.id());
         if self.members.is_empty() {
-            frame.render_widget(
-                Line::styled(self.explain_emptiness(), theme.label).centered(),
-                body,
-            );
+            draw_placeholder(frame, body, theme, self.explain_emptiness());
         }
     }
 
