@@ -5,7 +5,6 @@ use crate::config::When;
 use crate::config::keymap::KeyAction;
 use crate::control::scaling::Change;
 use crate::model::cluster::{Droplet, DropletId, TemporaryLimits};
-use crate::model::findings::Level;
 
 pub const HIGHEST_LIMIT: usize = 1000;
 
@@ -46,12 +45,11 @@ impl<T: Into<String>> From<T> for CommandError {
 }
 
 pub fn open_ssh(droplet: Option<&Droplet>, is_demo: bool) -> Effect {
-    let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
     if is_demo {
-        return explain("The demo's droplets have no SSH server");
+        return Effect::info("The demo's droplets have no SSH server");
     }
     match droplet {
-        None => explain("Select a droplet first"),
+        None => Effect::info("Select a droplet first"),
         Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
     }
 }

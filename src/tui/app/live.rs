@@ -4,7 +4,6 @@ use super::App;
 use super::past::Present;
 use crate::control::worker::ClusterState;
 use crate::io::live::LiveBatch;
-use crate::model::findings::Level;
 use crate::tui::feeds::live_feed::LiveRequest;
 use crate::tui::live::Live;
 use crate::tui::tab::Tab;
@@ -56,7 +55,7 @@ impl App {
             self.go_home();
         }
         self.request_live();
-        vec![Effect::Toast(Level::Info, text.to_owned())]
+        vec![Effect::info(text)]
     }
 
     /// Discards the live samples. Reading only restarts if the `live` setting is on and the cluster

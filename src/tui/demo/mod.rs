@@ -13,7 +13,6 @@ use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Deployment, Operation};
 use crate::control::worker::{Command, DemoCommand};
 use crate::model::cluster::{DropletId, DropletStatus, Image, Role};
-use crate::model::findings::Level;
 
 /// The factor of one step of traffic.
 const STEP: f64 = 1.25;
@@ -196,6 +195,6 @@ fn release(context: &Context, works: bool) -> Vec<Effect> {
     vec![
         command.into(),
         Effect::OpenTab(Tab::Release),
-        Effect::Toast(Level::Info, format!("Releasing {}", image.name)),
+        Effect::info(format!("Releasing {}", image.name)),
     ]
 }

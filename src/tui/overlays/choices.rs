@@ -42,7 +42,7 @@ pub fn choose_columns() -> List {
 /// Copies the only text, or lets the user choose one.
 pub fn choose_copy(texts: Vec<(&'static str, String)>) -> Vec<Effect> {
     match &texts[..] {
-        [] => vec![Effect::Toast(Level::Info, "There is nothing to copy here".to_owned())],
+        [] => vec![Effect::info("There is nothing to copy here")],
         [(_, text)] => copy(text),
         _ => {
             let entry = |(label, text): (&'static str, String)| {

@@ -30,7 +30,7 @@ pub fn roll_back(context: &Context) -> Vec<Effect> {
     }
     match context.cluster.observation.as_deref().and_then(Deployment::undo) {
         Some(rollback) => choose_options(rollback, context.cluster),
-        None => vec![Effect::Toast(Level::Info, "There is no release to roll back".to_owned())],
+        None => vec![Effect::info("There is no release to roll back")],
     }
 }
 

@@ -248,7 +248,7 @@ impl View for DropletPage {
         if context.cluster.observation.is_none() || self.member(context).is_some() {
             return Vec::new();
         }
-        vec![Effect::Close, Effect::Toast(Level::Info, "The droplet no longer exists".to_owned())]
+        vec![Effect::Close, Effect::info("The droplet no longer exists")]
     }
 
     fn droplet(&self) -> Option<DropletId> {
