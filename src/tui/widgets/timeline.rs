@@ -15,7 +15,7 @@ use super::graph::{Curve, Graph, highest};
 use super::lanes::{GAP, LaneRow, LaneRows};
 use super::{ChartSubject, Period, note, panel, value};
 use crate::model::cluster::{Busy, DropletId, Metric, Series, elapsed, format_duration};
-use crate::tui::format::{UNKNOWN, fit, local_time};
+use crate::tui::format::{UNKNOWN, clock, fit, local_time};
 use crate::tui::status::figures::Figures;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
@@ -31,6 +31,9 @@ const ESSENTIAL_CHARTS: usize = 2;
 /// The columns of the names beside the charts.
 const MIN_LABEL: u16 = 9;
 const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// In a period of at most this length, the cursor's time has seconds, or it would repeat a label.
+const SHORT: Duration = Duration::from_secs(600);
 
 const MIN_TIME_DISTANCE: u16 = 14;
 
@@ -313,24 +316,24 @@ impl Timeline {
     fn draw_times(&self, frame: &mut Frame, values: Rect, context: &Context) {
         let theme = context.theme();
         let period = self.period(context);
-        let time = |at| period.label(at, &context.options.zone);
-        let label = |at, style| Span::styled(format!(" {} ", time(at)), style);
+        let zone = &context.options.zone;
+        let label = |time: String, style| Span::styled(format!(" {time} "), style);
         let x_of = |at| period.column_of(at, self.columns).map(|column| values.x + to_u16(column));
 
         if let Some(at) = self.cursor
             && let Some(x) = x_of(at)
         {
             draw_cursor(frame, values, x);
-            draw_time(frame, values, x, &label(at, theme.selected).bold());
+            let time = if period.range <= SHORT { clock(at, zone) } else { period.label(at, zone) };
+            draw_time(frame, values, x, &label(time, theme.selected).bold());
         }
         if self.end.is_none() {
             draw_time(frame, values, values.right(), &Span::styled(" now ", theme.label));
         }
         let max_ticks = (values.width / MIN_TIME_DISTANCE).max(3);
-        for at in period.ticks(max_ticks.into(), &context.options.zone) {
-            let repeats_cursor = self.cursor.is_some_and(|cursor| time(cursor) == time(at));
-            if !repeats_cursor && let Some(x) = x_of(at) {
-                draw_time(frame, values, x, &label(at, theme.label));
+        for at in period.ticks(max_ticks.into(), zone) {
+            if let Some(x) = x_of(at) {
+                draw_time(frame, values, x, &label(period.label(at, zone), theme.label));
             }
         }
 
