@@ -361,6 +361,23 @@ fn while_an_incident_lasts_the_key_for_the_logs_opens_the_summary() {
 }
 
 #[test]
+fn an_incident_without_a_suspect_gets_no_panel_from_before_its_start() {
+    for (start_after_s, has_panel) in [(0, true), (30, false)] {
+        let (state, mut past) = recorded_night(3);
+        let sampled_at = past.live.last().unwrap().second;
+        let incident = Arc::make_mut(&mut past.incidents).last_mut().unwrap();
+        incident.droplets.clear();
+        incident.at = jiff::Timestamp::from_second(sampled_at + start_after_s).unwrap();
+        incident.worst_at = incident.at;
+
+        let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+        screen.app.set_past(past);
+        screen.keys("e");
+        assert_eq!(screen.text().contains("PROGRAM"), has_panel, "{}", screen.text());
+    }
+}
+
+#[test]
 fn the_panel_of_a_droplet_shows_no_moment_before_its_creation() {
     let (state, mut past) = recorded_night(3);
     past.live = Arc::default();

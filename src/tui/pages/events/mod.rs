@@ -292,8 +292,11 @@ impl EventsPage {
             }
         }
 
-        let (busiest, _) = sample_near(past, at, None)?;
-        Some((busiest, at))
+        // A sample from before an incident says nothing about that incident.
+        let (busiest, sample) = sample_near(past, at, None)?;
+        let since_sample = sample.second + 1..=at.as_second();
+        let is_outdated = past.incidents.iter().any(|it| since_sample.contains(&it.at.as_second()));
+        if is_outdated { None } else { Some((busiest, at)) }
     }
 
     /// Returns the droplet whose final logs stand for the incident on which the page has opened.
