@@ -19,10 +19,10 @@ fn describe(line: &LogLine, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
     let mut lines = vec![
         fact(theme, "Time", date(line.at, &context.options.zone)),
-        fact(theme, "Droplet", line.origin.name.to_string()),
+        fact(theme, "Droplet", line.origin.name.clone()),
     ];
     if !line.source.is_empty() {
-        lines.push(fact(theme, "Source", line.source.to_string()));
+        lines.push(fact(theme, "Source", line.source.clone()));
     }
     lines.extend([Line::default(), clean(line.text.trim_start()).into_owned().into()]);
     lines
