@@ -297,7 +297,7 @@ fn going_back_shows_the_programs_of_that_moment_and_loses_nothing() {
     screen.keys("g");
     screen.expect("at 11:56:40");
     screen.keys("G");
-    screen.expect_absent("PAUSED");
+    screen.expect_absent("FROZEN");
     screen.expect(" live ");
 }
 
