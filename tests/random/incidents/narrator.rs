@@ -133,7 +133,7 @@ async fn while_an_incident_lasts_only_a_moved_cursor_brings_the_headline_of_the_
 }
 
 #[tokio::test(start_paused = true)]
-async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_there_and_in_the_headline() {
+async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_in_the_headline() {
     let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
     night.change("web-base", 0, |world, _| world.stall_database(true)).await;
     let figure = regex::Regex::new("[0-9]% (errors|of (all |the )?re)").unwrap();
@@ -146,7 +146,7 @@ async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_there_and_in_t
         let (above, _) = text.split_once(&format!("╰{}", "─".repeat(118))).unwrap();
         let (_, problems) = above.split_once("╭ Problems").unwrap();
         assert_eq!(problems.lines().filter(|row| !row.starts_with("│  ")).count(), 2, "{text}");
-        assert_eq!(figure.find_iter(above).count(), 2, "{text}");
+        assert_eq!(figure.find_iter(above).count(), 1, "{text}");
         assert!(!text.lines().next().unwrap().contains('✗'), "{text}");
     }
 }
