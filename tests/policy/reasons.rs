@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use dropscale::cluster::{
-    DropletStatus, Estimate, Health, Member, Metric, Nonce, Observation, OperationTag, Sample,
-    Series,
+    DropletStatus, Estimate, Health, Member, Metric, Nonce, Observation, OperationTag, Role,
+    Sample, Series,
 };
 use dropscale::policy::{ForecastMode, Policy, ScalingAction, decide};
 use proptest::prelude::*;
@@ -56,6 +56,19 @@ fn requests_are_the_cause_only_if_they_moved_with_the_load() {
     ] {
         assert_eq!(sentence(&moving(4.0, cpu, requests)), text);
     }
+}
+
+#[test]
+fn a_dead_clone_that_leaves_first_takes_no_serving_droplet_away() {
+    let mut seen = moving(4.0, [40.0, 40.0], [144.0, 144.0]);
+    let mut dead = seen.members.last().unwrap().clone();
+    dead.droplet.id.0 += 1;
+    dead.health = Health::Unhealthy;
+    seen.members.push(dead);
+    assert_eq!(sentence(&seen), "scale down: CPU 40%, target 60%");
+
+    seen.members.last_mut().unwrap().droplet.tags.push("dropscale:protect".to_owned());
+    assert_eq!(sentence(&seen), "4 → 3: CPU 40%, target 60%");
 }
 
 #[test]
@@ -156,9 +169,11 @@ proptest! {
         // A refusal comes with advice of any length.
         let text = if decision.action == decision.wanted { decision.describe(&seen) } else { format!("no change: {}", decision.why()) };
         let serving = seen.serving().count();
+        let dead_clones = seen.members.iter().filter(|it| it.role == Role::Clone && it.health == Health::Unhealthy);
+        let after_removal = decision.desired + dead_clones.count();
         let start = match decision.action {
             ScalingAction::Up => format!("{serving} → {}: ", decision.desired),
-            ScalingAction::Down if decision.target().is_none() => format!("{serving} → {}: ", decision.desired),
+            ScalingAction::Down if decision.target().is_none() && after_removal < serving => format!("{serving} → {after_removal}: "),
             action => format!("{action}: "),
         };
         prop_assert!(text.starts_with(&start) && text.matches('→').count() <= 1, "{text}");

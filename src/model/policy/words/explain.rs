@@ -6,7 +6,8 @@ use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
 use crate::model::cluster::{
-    Metric, Motive, Observation, elapsed, format_duration, format_time_left, short_list,
+    Member, Metric, Motive, Observation, PROTECT_TAG, Role, elapsed, format_duration,
+    format_time_left, short_list,
 };
 use crate::model::policy::refusal::titles;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
@@ -59,6 +60,13 @@ fn list_fitting(mut texts: impl Iterator<Item = String>) -> String {
     list
 }
 
+fn is_dead_clone(member: &Member) -> bool {
+    member.role == Role::Clone
+        && member.is_in_rotation()
+        && !member.serves()
+        && !member.droplet.has_tag(PROTECT_TAG)
+}
+
 impl Decision {
     /// Explains why `wanted` is what it is, with the values behind it.
     pub fn why(&self) -> String {
@@ -78,16 +86,22 @@ impl Decision {
             None => self.cause(observation, &Metric::format),
         };
         Explanation {
-            counts: self.serving_counts(),
+            counts: self.serving_counts(observation),
             cause,
             motive: self.motive(observation),
             keeps: None,
         }
     }
 
-    fn serving_counts(&self) -> [usize; 2] {
+    fn serving_counts(&self, observation: Option<&Observation>) -> [usize; 2] {
         // A canary and the droplet that it replaces both serve, but count as one in `current`.
-        let after = self.desired + self.serving.saturating_sub(self.current);
+        let mut after = self.desired + self.serving.saturating_sub(self.current);
+        if self.action == ScalingAction::Down
+            && let Some(observation) = observation
+        {
+            // Unhealthy clones leave first, and each of them spares one that serves.
+            after += observation.members.iter().filter(|it| is_dead_clone(it)).count();
+        }
         let is_visible = match self.action {
             ScalingAction::Up => after > self.serving,
             ScalingAction::Down => after < self.serving,
