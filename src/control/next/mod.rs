@@ -7,6 +7,7 @@
 //! wait for another operation.
 
 mod answer;
+mod assumption;
 mod autoscale;
 mod finish;
 mod idle;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
+pub(crate) use assumption::AssumedAddition;
 pub(crate) use autoscale::{
     decided_change, due_operation, outlook, plan_dry_run, release_operation,
 };

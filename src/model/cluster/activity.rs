@@ -18,6 +18,12 @@ const RETURN_TIME: Duration = Duration::from_secs(180);
 /// How long after an addition has taken the lock its clones can be missing from a current list.
 const TIME_TO_SHOW: Duration = Duration::from_secs(20);
 
+/// Returns how long a lock can be visible without the clones of its addition. Late reads delay the
+/// clones twice: the addition waits to see its lock, and we wait to see them.
+pub(crate) fn time_to_show_addition(lag: Duration) -> Duration {
+    TIME_TO_SHOW + lag * 2
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Activity<'a> {
     /// What the operation does, such as `adding`.
@@ -133,9 +139,8 @@ impl Observation {
         }
         let Some(lock) = self.lock() else { return false };
         let scaler = self.main_scaler(self.presences.iter(), spec);
-        // Late reads delay the clones twice: the addition waits to see its lock, and we wait to see them.
         let lag = if self.releasing.is_none() { spec.timing.longest_lag() } else { Duration::ZERO };
-        elapsed(lock.at, self.at) < TIME_TO_SHOW + lag * 2
+        elapsed(lock.at, self.at) < time_to_show_addition(lag)
             && scaler.is_some_and(|scaler| Some(&scaler.host) == lock.host.as_ref())
     }
 }

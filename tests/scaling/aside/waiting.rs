@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
-use dropscale::control::scaling::Change;
+use dropscale::control::scaling::{Change, Outcome, Selection};
 use dropscale::control::worker::{ClusterSetup, Command, ConfirmedReplacement, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
 use dropscale::scaling::Deployment;
 use dropscale::simulator::World;
 use dropscale::worker::ReleaseError;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::rollbacks::{NEW, calm};
-use super::{BY_ID, PERSON, SECOND, SUSPECT, rush, send, state};
+use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, rush, send, state};
 use crate::release::driver::MINUTE;
-use crate::sample::sample;
+use crate::sample::{pairs, sample};
 use crate::scaling::reboot::room::busy_cluster;
 
 #[tokio::test(start_paused = true)]
@@ -168,4 +168,48 @@ async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
     assert_eq!(kind.as_deref(), Some("deploy"));
     assert!(text.unwrap().starts_with("Rollback cancelled"));
     assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
+}
+
+#[track_caller]
+fn assert_locked_out(outcome: Option<&Outcome>) {
+    let is_locked_out =
+        matches!(outcome, Some(Outcome::Refused(text)) if text.contains("another operation"));
+    assert!(is_locked_out, "{outcome:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
+    let bench = busy_cluster(3, 80.0, "").await;
+    let _service = bench.control_loop(SERVICE, true);
+    sleep(MINUTE * 2).await;
+
+    let mut colleague = bench.controller_of(PERSON + 1);
+    tokio::select! {
+        _ = Box::pin(colleague.add_clones(1)) => panic!("the command was not killed"),
+        _ = bench.time_until(|bench| bench.tags_starting_with("dropscale:claim:") == 1) => {}
+    }
+    sleep(SECOND * 30).await;
+
+    let outcome = timeout(SECOND * 40, bench.detach_by_command()).await.unwrap();
+    assert_locked_out(outcome.as_ref());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing() {
+    let changes = [Change::Up(1), Change::Down(Selection::Count(1))];
+    for (change, gap_s) in pairs(changes, [35, 55]) {
+        let bench = busy_cluster(3, 80.0, "consistency.lag = '30s'").await;
+        let _service = bench.control_loop(SERVICE, true);
+        sleep(MINUTE * 2).await;
+
+        let mut colleague = bench.controller_of(PERSON + 1);
+        let person = async {
+            bench.time_until(|bench| bench.tags_starting_with("dropscale:claim:") == 1).await;
+            sleep(SECOND * gap_s).await;
+            bench.detach_by_command().await
+        };
+        let (_, outcome) = tokio::join!(Box::pin(colleague.request(change.clone())), person);
+        assert_locked_out(outcome.as_ref());
+        assert!(!bench.is_suspect_out(), "{change:?}");
+    }
 }

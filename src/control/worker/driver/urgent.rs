@@ -5,7 +5,7 @@ use std::mem;
 
 use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
-use crate::control::next::{Goal, Situation};
+use crate::control::next::{AssumedAddition, Goal, Situation};
 use crate::control::scaling::Change;
 use crate::model::cluster::{Member, Observation, short_list};
 
@@ -17,6 +17,7 @@ impl Driver<'_> {
         goal: &Goal,
         change: &Change,
     ) -> Result<(), DriverError> {
+        let addition = self.ask(goal, AssumedAddition::new).await?;
         let mut is_beside_addition = self.ask(goal, |it| it.goes_before_addition(change)).await?;
         if is_beside_addition {
             self.wait_for_needed_clones(goal, change).await?;
@@ -40,7 +41,7 @@ impl Driver<'_> {
         let waiting_tag = RenewedTag::new(kind, &self.controller.runner(), base, self.stop.clone());
         // End the tag with the lock, because it would also keep new clones from joining.
         self.unlocked = waiting_tag.ended.clone();
-        waiting_tag.during(self.take_next_turn(goal, change)).await
+        waiting_tag.during(self.take_next_turn(goal, change, addition)).await
     }
 
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
@@ -93,22 +94,26 @@ impl Driver<'_> {
     }
 
     /// Retries until the change gets the lock, which older versions can take in spite of the tag.
-    async fn take_next_turn(&mut self, goal: &Goal, change: &Change) -> Result<(), DriverError> {
-        let text = if change.is_rollback() {
-            "Waiting for the running operation to step aside, or to end"
-        } else {
-            "Waiting for autoscaling's addition to step aside, or to end"
-        };
+    async fn take_next_turn(
+        &mut self,
+        goal: &Goal,
+        change: &Change,
+        mut addition: AssumedAddition,
+    ) -> Result<(), DriverError> {
         loop {
             self.attempts.operations.clear();
             self.is_current = false;
-            self.report_once("lock", text);
+            self.report_once("lock", "Waiting for the running operation to step aside, or to end");
             if !self.ask(goal, |it| it.is_locked_for(goal)).await? {
                 self.follow(goal).await?;
                 if !self.was_locked_out() {
                     return Ok(());
                 }
                 self.check_patience("other operations keep taking the lock".to_owned())?;
+            } else if !change.is_rollback()
+                && !self.ask(goal, |it| addition.holds_after(it)).await?
+            {
+                return self.follow(goal).await;
             }
 
             self.pause_before_next_read().await?;
@@ -119,7 +124,7 @@ impl Driver<'_> {
     async fn ask<T>(
         &mut self,
         goal: &Goal,
-        question: impl Fn(Situation<'_>) -> T,
+        question: impl FnOnce(Situation<'_>) -> T,
     ) -> Result<T, DriverError> {
         loop {
             if let Some(observation) = self.read(goal).await? {
