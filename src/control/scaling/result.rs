@@ -263,7 +263,7 @@ pub(crate) struct OperationEnd {
     pub has_judged: bool,
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
     pub has_kept_clone: bool,
-    /// Whether the operation handed its clones over for a person, and not because they were slow.
+    /// Whether the operation handed its clones over to free the lock, and not because they were slow.
     pub was_preempted: bool,
 }
 

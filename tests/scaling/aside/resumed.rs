@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use dropscale::cloud::RebootMethod;
+use dropscale::cluster::Metric;
 use dropscale::control::scaling::Change;
 use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
 use dropscale::simulator::SharedWorld;
@@ -94,4 +95,22 @@ async fn an_interrupted_up_is_finished_before_a_take_out() {
         let clone = bench.clones().pop().unwrap();
         assert!(clone.attached && clone.tags == ["web"], "{creation}: {clone:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_round_attaches_the_earlier_clone_for_which_it_has_stepped_aside() {
+    let mut bench = busy_cluster(3, 80.0, "boot.time = '9m'").await;
+    timeout(MINUTE * 6, Box::pin(bench.controller_of(PERSON).add_clones(1))).await.unwrap_err();
+    let earlier = bench.clones().pop().unwrap().name;
+    sleep(MINUTE).await;
+
+    bench.configure().targets = [(Metric::Cpu, 50.0)].into();
+    bench.configure().max = 5;
+    bench.configure().scaling_interval = SECOND * 10;
+    let is_attached =
+        |bench: &Bench| bench.clones().iter().any(|it| it.name == earlier && it.attached);
+    let (_, time) = tokio::join!(bench.one_round_of_autoscaling(), bench.time_until(is_attached));
+
+    assert_eq!(bench.creates(), 2);
+    assert!(time <= MINUTE * 4, "{time:?}");
 }
