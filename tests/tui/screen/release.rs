@@ -54,6 +54,14 @@ fn a_snapshot_is_chosen_from_a_list_and_confirmed() {
 }
 
 #[test]
+fn the_dialog_of_a_release_warns_that_both_versions_get_requests() {
+    let mut screen = with_new_snapshot();
+    screen.keys("N");
+    screen.press(KeyCode::Enter);
+    screen.expect("Meanwhile both versions get requests");
+}
+
+#[test]
 fn the_dialogs_of_a_release_and_a_rollback_have_one_sentence_the_price_and_the_time() {
     let mut release = with_new_snapshot();
     release.keys("N");

@@ -114,6 +114,7 @@ fn outline(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> Out
     };
     let mut outline = Outline { sentence, ..Outline::default() };
     outline.warnings.extend(describe_base(rollout, base, "").map(Advice::new));
+    outline.warnings.extend(warn_of_both_versions(rollout).map(Advice::new));
     if !needs_droplets(rollout) {
         return outline;
     }
@@ -138,7 +139,10 @@ fn outline(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> Out
 fn outline_release(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> String {
     let observation = rollout.observation;
     let start = if deployment.lacks_snapshot() {
-        format!("Take snapshot {} of {}, try it", deployment.snapshot, base.droplet.name)
+        format!(
+            "Take snapshot {} of {} while it runs, try it",
+            deployment.snapshot, base.droplet.name
+        )
     } else {
         format!("Try {}", observation.image_label(rollout.target().image))
     };
@@ -253,11 +257,18 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member, price_note: &str) -> Opti
 
 fn remarks(rollout: &Rollout<'_>) -> String {
     let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
+    match warn_of_both_versions(rollout) {
+        Some(warning) => format!("{warning}. {continuation}"),
+        None => continuation,
+    }
+}
+
+fn warn_of_both_versions(rollout: &Rollout<'_>) -> Option<String> {
     if rollout.is_renewal() || !rollout.is_at_canary() {
-        return continuation;
+        return None;
     }
     let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
-    format!("Meanwhile both versions get {work}. {continuation}")
+    Some(format!("Meanwhile both versions get {work}"))
 }
 
 /// Describes the price and the duration of a release, unless there is nothing to do.
