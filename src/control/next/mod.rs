@@ -7,10 +7,10 @@
 //! wait for another operation.
 
 mod answer;
-mod assumption;
 mod autoscale;
 mod finish;
 mod idle;
+mod lock_wait;
 mod release;
 mod request;
 mod turn;
@@ -20,13 +20,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
-pub(crate) use assumption::AssumedAddition;
 pub(crate) use autoscale::{
     decided_change, due_operation, outlook, plan_dry_run, release_operation,
 };
 pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::has_open_outcome;
 use jiff::Timestamp;
+pub(crate) use lock_wait::LockWait;
 pub use request::allows_next;
 pub(crate) use request::may_follow;
 pub(crate) use turn::{Obstacle, Overload, Purpose, RollingStep, Turn, turn};

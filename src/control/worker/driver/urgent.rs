@@ -5,7 +5,7 @@ use std::mem;
 
 use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
-use crate::control::next::{AssumedAddition, Goal, Situation};
+use crate::control::next::{Goal, LockWait, Situation};
 use crate::control::scaling::Change;
 use crate::model::cluster::{Member, Observation, short_list};
 
@@ -17,7 +17,7 @@ impl Driver<'_> {
         goal: &Goal,
         change: &Change,
     ) -> Result<(), DriverError> {
-        let addition = self.ask(goal, AssumedAddition::new).await?;
+        let wait = self.ask(goal, |it| LockWait::new(change, it)).await?;
         let mut is_beside_addition = self.ask(goal, |it| it.goes_before_addition(change)).await?;
         if is_beside_addition {
             self.wait_for_needed_clones(goal, change).await?;
@@ -41,7 +41,7 @@ impl Driver<'_> {
         let waiting_tag = RenewedTag::new(kind, &self.controller.runner(), base, self.stop.clone());
         // End the tag with the lock, because it would also keep new clones from joining.
         self.unlocked = waiting_tag.ended.clone();
-        waiting_tag.during(self.take_next_turn(goal, change, addition)).await
+        waiting_tag.during(self.take_next_turn(goal, wait)).await
     }
 
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
@@ -94,12 +94,7 @@ impl Driver<'_> {
     }
 
     /// Retries until the change gets the lock, which older versions can take in spite of the tag.
-    async fn take_next_turn(
-        &mut self,
-        goal: &Goal,
-        change: &Change,
-        mut addition: AssumedAddition,
-    ) -> Result<(), DriverError> {
+    async fn take_next_turn(&mut self, goal: &Goal, mut wait: LockWait) -> Result<(), DriverError> {
         loop {
             self.attempts.operations.clear();
             self.is_current = false;
@@ -110,9 +105,7 @@ impl Driver<'_> {
                     return Ok(());
                 }
                 self.check_patience("other operations keep taking the lock".to_owned())?;
-            } else if !change.is_rollback()
-                && !self.ask(goal, |it| addition.holds_after(it)).await?
-            {
+            } else if !self.ask(goal, |it| wait.may_continue(it)).await? {
                 return self.follow(goal).await;
             }
 
