@@ -1,5 +1,7 @@
 //! Gives one result to work that several operations have shared, possibly on several machines.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use super::{CloneProgress, OperationState, Outcome, Phase};
@@ -33,6 +35,7 @@ impl OperationState {
     pub(crate) fn conclude_addition(&mut self, later: Vec<Self>, observation: &Observation) {
         let awaited = self.on_their_way();
         let was_complete = self.outcome.as_ref().is_some_and(Outcome::is_done);
+        let earlier_clones = self.outcomes_of_other_clones(&later);
         for operation in later {
             self.append(operation);
         }
@@ -47,6 +50,7 @@ impl OperationState {
         let outcomes: Vec<&Outcome> =
             self.clones.iter().filter_map(|it| it.outcome.as_ref()).collect();
         let mut texts: Vec<&str> = outcomes.iter().map(|outcome| outcome.text()).collect();
+        texts.extend(earlier_clones.values().map(Outcome::text));
         texts.dedup();
         let text = texts.join("; ");
         self.outcome = Some(if outcomes.iter().any(|it| matches!(it, Outcome::Failed(_))) {
@@ -57,6 +61,19 @@ impl OperationState {
             Outcome::Refused(format!("{text}. That is less than requested"))
         });
         self.ended_at = self.ended_at.max(Some(observation.at));
+    }
+
+    /// Returns the last outcome of each clone that only the later operations have worked on.
+    fn outcomes_of_other_clones(&self, later: &[Self]) -> BTreeMap<DropletId, Outcome> {
+        let mut outcomes = BTreeMap::new();
+        for clone in later.iter().flat_map(|operation| &operation.clones) {
+            if let (Some(id), Some(outcome)) = (clone.droplet, &clone.outcome)
+                && !self.clones.iter().any(|own| own.droplet == Some(id))
+            {
+                outcomes.insert(id, outcome.clone());
+            }
+        }
+        outcomes
     }
 }
 

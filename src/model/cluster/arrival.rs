@@ -124,6 +124,11 @@ impl Observation {
         self.members.iter().filter(|it| !it.attached && self.handover(it) == Handover::Due)
     }
 
+    /// The clones that were handed over and have booted, so that a recovery can attach them now.
+    pub(crate) fn ready_to_attach(&self) -> impl Iterator<Item = &Member> {
+        self.left_to_attach().filter(|clone| clone.stage() == Stage::Joining)
+    }
+
     /// The clones that wait for DigitalOcean, before their creation or after it.
     pub(crate) fn on_their_way(&self) -> impl Iterator<Item = &Member> {
         self.being_created().chain(self.unconfirmed())

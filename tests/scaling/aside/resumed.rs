@@ -1,5 +1,6 @@
 //! What happens to an addition that was interrupted.
 
+use std::future::pending;
 use std::sync::{Arc, Mutex};
 
 use dropscale::cloud::RebootMethod;
@@ -109,8 +110,15 @@ async fn a_single_round_attaches_the_earlier_clone_for_which_it_has_stepped_asid
     bench.configure().scaling_interval = SECOND * 10;
     let is_attached =
         |bench: &Bench| bench.clones().iter().any(|it| it.name == earlier && it.attached);
-    let (_, time) = tokio::join!(bench.one_round_of_autoscaling(), bench.time_until(is_attached));
+    let mut timer = bench.controller_of(SERVICE);
+    let evaluation = timer.evaluate().await.unwrap();
+    let round = Box::pin(timer.act(&evaluation, Arc::new(|_| {}), pending()));
+    let (addition, time) = tokio::join!(round, bench.time_until(is_attached));
 
     assert_eq!(bench.creates(), 2);
     assert!(time <= MINUTE * 4, "{time:?}");
+    // The round leaves its own clone to the next one, because that creation is slow.
+    assert_eq!(bench.clones().pop().unwrap().status, "new");
+    let outcome = addition.unwrap().outcome.unwrap();
+    assert!(outcome.text().contains(&earlier), "{outcome:?}");
 }

@@ -25,7 +25,7 @@ use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::{Kind, Origin};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    DropletId, Observation, Reservation, Stage, Urgency, WaitingPerson, elapsed, parse_replaces,
+    DropletId, Observation, Reservation, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -280,7 +280,7 @@ impl Run {
         }
 
         let Ok(current) = self.start().read_cluster().await else { return false };
-        current.left_to_attach().any(|clone| clone.stage() == Stage::Joining)
+        current.ready_to_attach().next().is_some()
     }
 
     /// A person's tag lasts less long than a response can be late. So it also counts if it applied at
