@@ -1,8 +1,8 @@
 //! How long an urgent command waits for the lock. A rollback waits during any operation, but the
 //! other changes only wait for autoscaling's addition, because scripts rely on their refusal.
 //!
-//! A lock only names a machine. If that machine scales, the command assumes an addition, and keeps
-//! waiting only if the droplets confirm that in time.
+//! Late reads can hide an addition for minutes. A command that waits for that reason alone is
+//! refused unless the addition shows in time.
 
 use std::time::Duration;
 
@@ -14,30 +14,29 @@ use crate::model::cluster::{elapsed, time_to_show_addition};
 
 #[derive(Debug, Default)]
 pub(crate) struct LockWait {
-    /// Whether the change is a rollback, or the droplets have shown an addition.
+    /// Whether the change is a rollback, or a read has shown an addition.
     is_justified: bool,
     waiting_since: Option<Timestamp>,
-    /// How late reads are, which is known once they show the command's own tag.
+    /// How late reads are, which is known once they show the tag of a waiting person.
     lag: Option<Duration>,
 }
 
 impl LockWait {
     pub fn new(change: &Change, situation: Situation<'_>) -> Self {
         let Situation { observation, spec, .. } = situation;
-        let shows_addition =
-            observation.activity().is_some() && observation.is_autoscaling_adding(spec);
-        Self { is_justified: change.is_rollback() || shows_addition, ..Self::default() }
+        let is_justified = change.is_rollback() || observation.is_autoscaling_adding(spec);
+        Self { is_justified, ..Self::default() }
     }
 
     /// Learns from a new read. Returns false once the command has to be refused.
     pub fn may_continue(&mut self, situation: Situation<'_>) -> bool {
         let Situation { observation, spec, .. } = situation;
-        if self.is_justified {
+        if self.is_justified || observation.is_autoscaling_adding(spec) {
+            self.is_justified = true;
             return true;
         }
         if observation.activity().is_some() {
-            self.is_justified = observation.is_autoscaling_adding(spec);
-            return self.is_justified;
+            return false;
         }
 
         let waited = elapsed(*self.waiting_since.get_or_insert(observation.at), observation.at);

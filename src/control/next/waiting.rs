@@ -41,8 +41,15 @@ impl Situation<'_> {
 
     /// Plans the change of a command. Scripts may rely on a refusal, so only an urgent change waits,
     /// and only for autoscaling's addition.
-    pub fn plan_command(self, change: &Change, wish: Wish) -> Result<Plan, Refusal> {
-        if self.goes_before_addition(change) {
+    pub fn plan_command(
+        self,
+        change: &Change,
+        wish: Wish,
+        is_dry_run: bool,
+    ) -> Result<Plan, Refusal> {
+        // A dry run cannot wait to find out whether late reads hide an addition.
+        let is_uncertain = is_dry_run && !self.observation.is_autoscaling_adding(self.spec);
+        if self.goes_before_addition(change) && !is_uncertain {
             return self.plan_in_turn(change);
         }
         self.retry().plan(change, wish)
@@ -51,7 +58,9 @@ impl Situation<'_> {
     /// Returns true if a change takes priority over the clones that are being added, whether their operation
     /// is running, was preempted or was interrupted.
     pub fn goes_before_addition(self, change: &Change) -> bool {
-        change.is_urgent() && self.observation.is_autoscaling_adding(self.spec)
+        let Self { observation, spec, .. } = self;
+        change.is_urgent()
+            && (observation.is_autoscaling_adding(spec) || observation.may_hide_addition(spec))
     }
 
     /// Returns the new clones that have to serve before the minimum allows a change.

@@ -137,10 +137,25 @@ impl Observation {
         if let Some(activity) = self.activity() {
             return matches!(activity.addition, Some(Addition::Automatic | Addition::HealthTrial));
         }
-        let Some(lock) = self.lock() else { return false };
-        let scaler = self.main_scaler(self.presences.iter(), spec);
-        let lag = if self.releasing.is_none() { spec.timing.longest_lag() } else { Duration::ZERO };
-        elapsed(lock.at, self.at) < time_to_show_addition(lag)
-            && scaler.is_some_and(|scaler| Some(&scaler.host) == lock.host.as_ref())
+        self.age_of_scalers_lock(spec).is_some_and(|age| age < TIME_TO_SHOW)
+    }
+
+    /// Returns true if nothing explains the lock, and late reads could still hide an addition.
+    pub(crate) fn may_hide_addition(&self, spec: &ClusterSpec) -> bool {
+        if self.activity().is_some() || self.releasing.is_some() {
+            return false;
+        }
+        let longest = time_to_show_addition(spec.timing.longest_lag());
+        self.age_of_scalers_lock(spec).is_some_and(|age| age < longest)
+    }
+
+    /// Returns the age of the lock, if it was written by the machine that autoscales.
+    fn age_of_scalers_lock(&self, spec: &ClusterSpec) -> Option<Duration> {
+        let lock = self.lock()?;
+        let scaler = self.main_scaler(self.presences.iter(), spec)?;
+        if lock.host.as_ref() != Some(&scaler.host) {
+            return None;
+        }
+        Some(elapsed(lock.at, self.at))
     }
 }

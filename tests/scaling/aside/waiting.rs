@@ -9,12 +9,12 @@ use dropscale::control::worker::{ClusterSetup, Command, ConfirmedReplacement, Se
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
 use dropscale::scaling::Deployment;
-use dropscale::simulator::World;
+use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use dropscale::worker::ReleaseError;
 use tokio::time::{sleep, timeout};
 
 use super::rollbacks::{NEW, calm};
-use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, rush, send, state};
+use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, assert_done, rush, send, state};
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
 use crate::scaling::reboot::room::busy_cluster;
@@ -212,4 +212,22 @@ async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing
         assert_locked_out(outcome.as_ref());
         assert!(!bench.is_suspect_out(), "{change:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_waits_for_an_addition_that_cannot_create_its_clones_at_once() {
+    let bench = rush(BY_ID).await;
+    let _service = bench.control_loop(SERVICE, true);
+    bench.time_until(|bench| bench.tags_starting_with("dropscale:claim:") == 1).await;
+
+    let end_ms = (bench.clock.now() + SECOND * 40).as_millisecond();
+    bench.world.with(|world| {
+        world.inject(move |call: &Call| {
+            if call.caller == SERVICE && call.at_ms < end_ms {
+                return ApiFault::Error(ApiError::rate_limited(Some(5)));
+            }
+            ApiFault::None
+        });
+    });
+    assert_done(bench.detach_by_command().await.as_ref());
 }

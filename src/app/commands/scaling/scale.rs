@@ -391,7 +391,7 @@ fn ask_for(
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = evaluation.situation(session.spec()).plan_command(change, wish);
+    let plan = evaluation.situation(session.spec()).plan_command(change, wish, session.dry_run);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
     if let Some(warning) = overload_warning(&plan, evaluation) {
         plan.warnings.push(warning);
