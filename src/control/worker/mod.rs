@@ -1,17 +1,19 @@
 //! Watches the configured clusters and scales them. Each folder serves one kind of caller:
 //!
 //! - `control_loop` serves the interface and the service, which run until they are stopped.
+//!   They send it the messages in `command`.
 //! - `driver` serves the commands, which pursue one goal and end.
 //! - `controller` is what both use to read a cluster, to decide, and to run an operation.
 
+mod command;
 mod control_loop;
 mod controller;
 mod driver;
 
+pub(crate) use command::WaitingChange;
+pub use command::{Command, ConfirmedReplacement, DemoCommand};
 #[doc(hidden)]
 pub use control_loop::account::{AccountOverview, AccountSetup};
-pub(crate) use control_loop::command::WaitingChange;
-pub use control_loop::command::{Command, ConfirmedReplacement, DemoCommand};
 pub(crate) use control_loop::event::Topic;
 pub use control_loop::event::{Event, EventKind, Witness};
 pub(crate) use control_loop::expected::ExpectedCluster;

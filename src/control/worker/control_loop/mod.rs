@@ -1,4 +1,4 @@
-//! The loop of the interface and the service. Commands come in through a channel (`command`), and the
+//! The loop of the interface and the service. Commands come in through a channel, and the
 //! latest `state` goes out through another. Nothing here knows how that state is displayed.
 //!
 //! - `start` runs one `cluster_task` for each cluster, and one task for the `account`.
@@ -10,7 +10,6 @@
 pub mod account;
 mod changes;
 mod cluster_task;
-pub mod command;
 mod detail;
 mod detail_schedule;
 pub mod event;

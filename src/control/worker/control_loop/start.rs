@@ -13,13 +13,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::{AccountOverview, AccountSetup, AccountTask};
 use super::cluster_task::{ClusterTask, Inbox};
-use super::command::{Command, DemoCommand};
 use super::event;
 use super::event::EventKind;
 use super::shared_cache::SharedCache;
 use super::state::{AppState, ClusterState, ConnectionState};
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::Nonces;
+use crate::control::worker::command::{Command, DemoCommand};
 use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::{Cloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};

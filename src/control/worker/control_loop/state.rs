@@ -8,13 +8,13 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::account::AccountOverview;
-use super::command::WaitingChange;
 use super::event::{Event, Topic};
 use super::outage::Retry;
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
 use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
+use crate::control::worker::command::WaitingChange;
 use crate::control::worker::controller::evaluation::{Decided, Evaluation};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{

@@ -21,7 +21,6 @@ use tokio::time::{Instant, sleep};
 
 use super::changes::Changes;
 use super::cluster_task::resume_crash;
-use super::command::Command;
 use super::detail_schedule::DetailSchedule;
 use super::event;
 use super::event::EventKind;
@@ -30,6 +29,7 @@ use super::state::{AppState, ConnectionState, DropletDetail, PastMetrics};
 use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
+use crate::control::worker::command::Command;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
 use crate::model::findings::{Level, Notice, WatchedProblems};

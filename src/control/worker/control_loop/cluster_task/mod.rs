@@ -28,7 +28,6 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::changes::{Changes, find_ends};
-use super::command::Command;
 use super::detail_schedule::DetailSchedule;
 use super::event::EventKind;
 use super::outage::Outage;
@@ -36,6 +35,7 @@ use super::start::{ClusterSetup, Shared};
 use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
 use super::{detail, event};
 use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, WaitingResize};
+use crate::control::worker::command::Command;
 use crate::control::worker::controller::ClusterController;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::presence::{Autoscaling, announce};

@@ -15,7 +15,7 @@ use crate::control::scaling::{
     Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
     Reporter, Steering,
 };
-use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::ClusterTask;
 use crate::control::scaling::{OperationState, Reporter};
-use crate::control::worker::control_loop::command::{ConfirmedReplacement, WaitingChange};
+use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::controller::ClusterController;
 use crate::control::worker::driver::Driver;

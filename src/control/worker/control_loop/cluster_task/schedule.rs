@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::ClusterTask;
 use super::queue::Lane;
-use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::command::WaitingChange;
 use crate::model::cluster::{Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.

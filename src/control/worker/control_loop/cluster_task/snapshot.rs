@@ -7,7 +7,7 @@ use super::queue::Lane;
 use super::{ClusterJob, ClusterTask};
 use crate::control::scaling::{Change, OperationEnd, OperationError, OperationKind, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
-use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::ConsistentCloud;

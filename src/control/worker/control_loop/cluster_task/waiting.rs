@@ -14,7 +14,7 @@ use crate::control::next::may_follow;
 use crate::control::scaling::{
     Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection,
 };
-use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::runner::Cancellation;

@@ -28,7 +28,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use crate::control::scaling::{Kind, Operation, Resize};
-use crate::control::worker::control_loop::command::WaitingChange;
+use crate::control::worker::command::WaitingChange;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::model::policy::Warnings;
 

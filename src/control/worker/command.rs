@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::start::ClusterSetup;
+use super::control_loop::start::ClusterSetup;
 use crate::control::scaling::{
     Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize,
 };
 use crate::model::cluster::{DropletId, Urgency};
 
-/// A command from the user. `cluster` is an index into [`AppState::clusters`](super::state::AppState).
+/// A command from the user. `cluster` is an index into [`AppState::clusters`](super::control_loop::state::AppState).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Command {
     /// Refreshes everything now.
