@@ -77,9 +77,10 @@ pm2() {
     compare_saved_list
 }
 
+# The application waits without exec, because Linux shows no environment during that call.
 compare_saved_list() {
-    mkfifo started
-    env name=shop pm_exec_path=/srv/2/app.js pm_cwd=/srv sh -c ': > started; exec tail -f case' > /dev/null &
+    mkfifo started never
+    env name=shop pm_exec_path=/srv/2/app.js pm_cwd=/srv sh -c ': > started; : < never' > /dev/null &
     cat started
     compare_pm2_list "$PWD" $$ | sed 's/ [^ ]* / web /'
     kill $!
