@@ -47,6 +47,12 @@ fn expect_at_end(day: &Day, words: &[&str]) -> String {
     status
 }
 
+/// Expects the evidence for a cause, for which the headline of a small screen has no room.
+#[track_caller]
+fn expect_on_why(day: &Day, words: &str) {
+    visits(day, day.minutes - 1).remove(0).0.screen("w").expect(words);
+}
+
 fn notified(day: &Day) -> Outcome {
     let outcome = run_with_notifications(day);
     println!("{outcome}");
@@ -76,7 +82,8 @@ fn droplets_that_fail_their_check_in_turns_are_one_overload() {
 #[ignore = "slow: .ci/run runs it"]
 fn a_locked_database_asks_for_no_droplet() {
     let day = site(16).with(soon(Kind::LockedDatabase));
-    expect_at_end(&day, &["All droplets seem to wait for something"]);
+    expect_at_end(&day, &["All droplets seem to wait, maybe for a database"]);
+    expect_on_why(&day, "All droplets seem to wait for something");
     for moment in moments(&day, false).0 {
         moment.screen("").expect_absent("u scales up");
     }
@@ -111,7 +118,8 @@ fn a_full_database_is_no_reason_to_raise_the_maximum() {
 #[ignore = "slow: .ci/run runs it"]
 fn a_droplet_that_only_answers_errors_is_named_and_marked() {
     let day = site(12).with(soon(Kind::Broken).on("web001"));
-    let status = expect_at_end(&day, &["web001 may be failing: its outbound traffic is low"]);
+    let status = expect_at_end(&day, &["web001 may be failing"]);
+    expect_on_why(&day, "its outbound traffic is low");
     assert!(status.lines().any(|row| row.starts_with("web001 ") && row.contains("may be failing")));
 
     visits(&day, 11).remove(0).0.screen("D").expect("Take web001");
