@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use super::Situation;
 use crate::control::scaling::Change;
 use crate::model::cluster::{elapsed, time_to_show_addition};
+use crate::model::policy::Refusal;
 
 #[derive(Debug, Default)]
 pub(crate) struct LockWait {
@@ -28,8 +29,18 @@ impl LockWait {
         Self { is_justified, ..Self::default() }
     }
 
-    /// Learns from a new read. Returns false once the command has to be refused.
-    pub fn may_continue(&mut self, situation: Situation<'_>) -> bool {
+    /// Learns from a new read, and refuses the command if the lock proves to be no addition's.
+    pub fn check(&mut self, situation: Situation<'_>) -> Result<(), Refusal> {
+        let observation = situation.observation;
+        match observation.lock() {
+            Some(lock) if !self.may_continue(situation) => {
+                Err(Refusal::in_flight(lock, observation.at))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn may_continue(&mut self, situation: Situation<'_>) -> bool {
         let Situation { observation, spec, .. } = situation;
         if self.is_justified || observation.is_autoscaling_adding(spec) {
             self.is_justified = true;

@@ -169,7 +169,10 @@ async fn run_command(wish: Wish, bench: &Bench, subject: DropletId) -> Outcome {
             };
         }
     };
-    Box::pin(controller.request(change)).await.unwrap().outcome.unwrap()
+    match Box::pin(controller.request(change)).await {
+        Some(operation) => operation.outcome.unwrap(),
+        None => Outcome::Refused("no operation has started".to_owned()),
+    }
 }
 
 fn note_lives(world: &World, facts: &mut Facts) {

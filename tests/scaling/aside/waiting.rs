@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
-use dropscale::control::scaling::{Change, Outcome, Selection};
+use dropscale::control::scaling::{Change, Selection};
 use dropscale::control::worker::{ClusterSetup, Command, ConfirmedReplacement, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
@@ -170,13 +170,6 @@ async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
     assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
 }
 
-#[track_caller]
-fn assert_locked_out(outcome: Option<&Outcome>) {
-    let is_locked_out =
-        matches!(outcome, Some(Outcome::Refused(text)) if text.contains("another operation"));
-    assert!(is_locked_out, "{outcome:?}");
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
     let bench = busy_cluster(3, 80.0, "").await;
@@ -191,7 +184,8 @@ async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
     sleep(SECOND * 30).await;
 
     let outcome = timeout(SECOND * 40, bench.detach_by_command()).await.unwrap();
-    assert_locked_out(outcome.as_ref());
+    assert_eq!(outcome, None, "the command is refused without an operation");
+    assert!(!bench.is_suspect_out());
 }
 
 #[tokio::test(start_paused = true)]
@@ -209,7 +203,7 @@ async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing
             bench.detach_by_command().await
         };
         let (_, outcome) = tokio::join!(Box::pin(colleague.request(change.clone())), person);
-        assert_locked_out(outcome.as_ref());
+        assert_eq!(outcome, None, "{change:?} after {gap_s} s");
         assert!(!bench.is_suspect_out(), "{change:?}");
     }
 }

@@ -99,14 +99,14 @@ impl Driver<'_> {
             self.attempts.operations.clear();
             self.is_current = false;
             self.report_once("lock", "Waiting for the running operation to step aside, or to end");
-            if !self.ask(goal, |it| it.is_locked_for(goal)).await? {
+            if self.ask(goal, |it| it.is_locked_for(goal)).await? {
+                self.ask(goal, |it| wait.check(it)).await??;
+            } else {
                 self.follow(goal).await?;
                 if !self.was_locked_out() {
                     return Ok(());
                 }
                 self.check_patience("other operations keep taking the lock".to_owned())?;
-            } else if !self.ask(goal, |it| wait.may_continue(it)).await? {
-                return self.follow(goal).await;
             }
 
             self.pause_before_next_read().await?;
