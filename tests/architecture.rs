@@ -225,7 +225,7 @@ fn variants_missing_from_all<'a>(source: &'a str, name: &str) -> Vec<&'a str> {
     missing
 }
 
-/// Nobody would receive an event that `AlertEvent::all` lacks, and the compiler does not notice it.
+/// An event that is missing from `AlertEvent::all` still compiles, but is never sent.
 #[test]
 fn the_list_of_all_alert_events_is_complete() {
     let source = fs::read_to_string(root().join("src/config/alert_event.rs")).unwrap();
@@ -233,7 +233,7 @@ fn the_list_of_all_alert_events_is_complete() {
     assert_eq!(variants_missing_from_all(&source, "AlertEvent"), variants(&source, "NotifyEvent"));
 }
 
-/// Nobody could choose a column that `Column::all` lacks, and the compiler does not notice it.
+/// A column that is missing from `Column::all` still compiles, but cannot be selected.
 #[test]
 fn the_list_of_all_columns_lacks_only_the_name() {
     let source = fs::read_to_string(root().join("src/config/column.rs")).unwrap();

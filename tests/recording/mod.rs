@@ -95,13 +95,13 @@ fn an_incident_tells_of_the_start_and_the_end_of_a_symptom_even_without_a_recove
     let now = time(cluster.second);
     let incidents = find_incidents(&recording, &replay(folder.path()), &cluster.state.policy, now);
     let [healthy, failed] = [1, 2].map(|index| Some(cluster.members[index].droplet.id));
-    let told = |droplet| -> Vec<i64> {
+    let reported = |droplet| -> Vec<i64> {
         let refreshes = (0..1080).step_by(30);
         refreshes.filter(|second| incidents[0].tells_of(time(START + second), droplet)).collect()
     };
-    assert_eq!(told(failed), [600, 840]);
-    assert_eq!(told(None), [600, 840]);
-    assert!(told(healthy).is_empty());
+    assert_eq!(reported(failed), [600, 840]);
+    assert_eq!(reported(None), [600, 840]);
+    assert!(reported(healthy).is_empty());
 }
 
 #[test]

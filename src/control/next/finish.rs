@@ -121,7 +121,7 @@ pub(super) fn resume(clones: &[DropletId], situation: Situation<'_>) -> Next {
     };
     let mut in_time = clones.to_vec();
     in_time.retain(|id| !observation.member(*id).is_some_and(is_slow));
-    // An addition also steps aside for earlier clones, which nobody else may be there to attach.
+    // Earlier clones can also preempt an addition. Without a service, this run has to attach them.
     in_time.extend(ids(observation.ready_to_attach()));
     arrival(&in_time, situation)
 }

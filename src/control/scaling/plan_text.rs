@@ -19,7 +19,7 @@ pub struct PlanText {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Outline {
     pub sentence: String,
-    /// The change of the price. `None` if nobody would expect one.
+    /// How the price changes. `None` for an operation that has no bearing on it.
     pub price: Option<String>,
     pub time: Option<String>,
     /// What the sentence leaves out, but a person has to know. It follows the warnings of the plan.
