@@ -21,12 +21,14 @@ pub enum Multiplexer {
 const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {
-    /// Detects it from the environment. tmux also sets `TERM` to `screen`, so its own variable
-    /// comes first.
+    /// Detects it from the environment. tmux may also set `TERM` to `screen`, and each of the two
+    /// inherits the variable of the other. If that leaves a doubt, the answer is screen: tmux
+    /// understands what is wrapped for screen, but screen prints what is wrapped for tmux.
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
         let term = variable("TERM").unwrap_or_default();
-        if is_set("TMUX") {
+        let may_be_screen = is_set("STY") && term.starts_with("screen");
+        if is_set("TMUX") && !may_be_screen {
             Self::Tmux
         } else if is_set("STY") || term == "screen" || term.starts_with("screen.") {
             Self::Screen
@@ -86,6 +88,11 @@ mod tests {
         );
         assert_eq!(detect(&[("TERM", "screen.xterm-256color")]), Multiplexer::Screen);
         assert_eq!(detect(&[("TERM", "xterm"), ("STY", "1.pts")]), Multiplexer::Screen);
+
+        let detect_nested = |term| detect(&[("TERM", term), ("STY", "1.pts"), ("TMUX", "1")]);
+        assert_eq!(detect_nested("screen"), Multiplexer::Screen);
+        assert_eq!(detect_nested("screen-256color"), Multiplexer::Screen);
+        assert_eq!(detect_nested("tmux-256color"), Multiplexer::Tmux);
     }
 
     proptest! {
