@@ -49,6 +49,7 @@ pub struct Facts {
     pub asked_at_ms: i64,
     pub locked_at_ms: Option<i64>,
     pub ended_at_ms: i64,
+    /// `None` if there was nothing left to ask for.
     pub outcome: Option<Outcome>,
 }
 
@@ -108,7 +109,7 @@ fn no_wait_outlasts_its_droplet(day: &Day, facts: &Facts) -> Result<(), String> 
 }
 
 fn an_urgent_change_goes_first(day: &Day, facts: &Facts) -> Result<(), String> {
-    if matches!(day.wish, Wish::Up | Wish::Reboot) {
+    if matches!(day.wish, Wish::Up | Wish::Reboot) || facts.outcome.is_none() {
         return Ok(());
     }
     let Some(locked_at_ms) = facts.locked_at_ms else {

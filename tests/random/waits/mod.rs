@@ -5,8 +5,6 @@ mod day;
 mod laws;
 mod run;
 
-use dropscale::control::scaling::Outcome;
-
 use self::day::{Day, Fate, Wish};
 use self::laws::{Facts, LAWS};
 use super::monitor::Violation;
@@ -24,9 +22,9 @@ fn try_seed(seed: u64) -> Option<String> {
     let mut faults: Vec<String> = LAWS.iter().filter_map(|law| law(&day, &facts).err()).collect();
     faults.extend(violations.iter().map(ToString::to_string));
     // A command that always fails would keep the first law.
-    let is_done = facts.outcome.as_ref().is_some_and(Outcome::is_done);
+    let has_failed = facts.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
     let is_subject_deleted = facts.deleted.is_some() && facts.deleted == facts.subject;
-    if day.fate == Fate::Works && !is_subject_deleted && !is_done {
+    if day.fate == Fate::Works && !is_subject_deleted && has_failed {
         faults.push("the command has failed without a reason".to_owned());
     }
 
@@ -42,8 +40,14 @@ fn the_laws_of_waiting_hold_on_random_days() {
     let with_second_addition = [5025, 5056, 5190];
     let with_unlisted_clones = [5113, 5149];
     let with_rival_locks = [9190];
-    let seeds =
-        (0..60).chain(with_second_addition).chain(with_unlisted_clones).chain(with_rival_locks);
+    let with_late_addition = [40_342];
+    let with_ended_release = [40_441];
+    let seeds = (0..60)
+        .chain(with_second_addition)
+        .chain(with_unlisted_clones)
+        .chain(with_rival_locks)
+        .chain(with_late_addition)
+        .chain(with_ended_release);
     try_seeds(seeds.collect(), try_seed, "many_seeds_of_waits");
 }
 

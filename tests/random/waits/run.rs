@@ -10,6 +10,7 @@ use dropscale::cluster::{DropletId, Metric, Nonce};
 use dropscale::control::scaling::{Change, Outcome};
 use dropscale::control::worker::{ClusterSetup, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
+use dropscale::release::Deployment;
 use dropscale::scaling::Phase;
 use dropscale::simulator::{Call, Flaw, State, World};
 use dropscale::worker::ReleaseError;
@@ -56,19 +57,22 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     let story = async {
         let command = Box::pin(ask(day, &bench, subject)).await;
         sleep(MINUTE * 20).await;
+        // Autoscaling may have started another addition meanwhile.
+        if bench.world.with(|world| world.droplets().any(has_operation)) {
+            sleep(MINUTE * 20).await;
+        }
         command
     };
     let command = tokio::select! {
-           biased;
-           command = timeout(MINUTE * 120, story) => {
-    command.unwrap_or_else(|_| panic!("the command has not ended: {day:?}"))
-    },
-           () = onlooker => unreachable!(),
-       };
+        biased;
+        command = timeout(MINUTE * 120, story) => command,
+        () = onlooker => unreachable!(),
+    };
+    let command = command.unwrap_or_else(|_| panic!("the command has not ended: {day:?}"));
 
     facts.asked_at_ms = command.asked_at_ms;
     facts.ended_at_ms = command.ended_at_ms;
-    facts.outcome = Some(command.outcome);
+    facts.outcome = command.outcome;
     bench.world.with(|world| {
         note_requests(world.log(), &mut facts);
         // The person has powered this droplet off, and knows that it stays so.
@@ -110,7 +114,7 @@ async fn prepare(day: &Day) -> Bench {
 struct Command {
     asked_at_ms: i64,
     ended_at_ms: i64,
-    outcome: Outcome,
+    outcome: Option<Outcome>,
 }
 
 /// Waits for the person's moment, and runs their command.
@@ -136,8 +140,14 @@ async fn ask(day: &Day, bench: &Bench, subject: u64) -> Command {
     }
 
     let asked_at_ms = now_ms();
+    // The deletion of the canary can end its release before the person does.
+    let may_have_ended = day.wish == Wish::RollbackOfCanary && day.deletion.is_some();
+    if may_have_ended && Deployment::undo(&bench.look().await).is_none() {
+        return Command { asked_at_ms, ended_at_ms: asked_at_ms, outcome: None };
+    }
+
     let outcome = Box::pin(run_command(day.wish, bench, DropletId(subject))).await;
-    Command { asked_at_ms, ended_at_ms: now_ms(), outcome }
+    Command { asked_at_ms, ended_at_ms: now_ms(), outcome: Some(outcome) }
 }
 
 fn take_away(day: &Day, subject: u64, world: &mut World) {
