@@ -22,15 +22,15 @@ const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {
     /// Detects it from the environment. tmux may also set `TERM` to `screen`, and each of the two
-    /// inherits the variable of the other. If that leaves a doubt, the answer is screen: tmux
-    /// understands what is wrapped for screen, but screen prints what is wrapped for tmux.
+    /// inherits the variable of the other. If that leaves a doubt, the answer is screen, because
+    /// screen prints what is wrapped for tmux. The opposite mistake only cuts a long text.
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
         let term = variable("TERM").unwrap_or_default();
-        let may_be_screen = is_set("STY") && term.starts_with("screen");
-        if is_set("TMUX") && !may_be_screen {
+        let is_screen_default = term == "screen" || term.starts_with("screen.");
+        if is_set("TMUX") && !(is_set("STY") && is_screen_default) {
             Self::Tmux
-        } else if is_set("STY") || term == "screen" || term.starts_with("screen.") {
+        } else if is_set("STY") || is_screen_default {
             Self::Screen
         } else {
             Self::None
@@ -91,7 +91,8 @@ mod tests {
 
         let detect_nested = |term| detect(&[("TERM", term), ("STY", "1.pts"), ("TMUX", "1")]);
         assert_eq!(detect_nested("screen"), Multiplexer::Screen);
-        assert_eq!(detect_nested("screen-256color"), Multiplexer::Screen);
+        assert_eq!(detect_nested("screen.xterm"), Multiplexer::Screen);
+        assert_eq!(detect_nested("screen-256color"), Multiplexer::Tmux);
         assert_eq!(detect_nested("tmux-256color"), Multiplexer::Tmux);
     }
 
