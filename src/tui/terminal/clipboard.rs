@@ -21,16 +21,18 @@ pub enum Multiplexer {
 const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {
-    /// Detects it from the environment. tmux may also set `TERM` to `screen`, and each of the two
-    /// inherits the variable of the other. If that leaves a doubt, the answer is screen, because
-    /// screen prints what is wrapped for tmux. The opposite mistake only cuts a long text.
+    /// Detects it from the environment. tmux also sets `TERM` to `screen`, so its own variable
+    /// comes first, unless screen has inherited that.
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
         let term = variable("TERM").unwrap_or_default();
-        let is_screen_default = term == "screen" || term.starts_with("screen.");
-        if is_set("TMUX") && !(is_set("STY") && is_screen_default) {
+        // screen repeats the name that it gives the terminal. A tmux inside of it only changes `TERM`.
+        let termcap = variable("TERMCAP").unwrap_or_default();
+        let is_named_by_screen = termcap.starts_with(&format!("SC|{term}|"));
+
+        if is_set("TMUX") && !is_named_by_screen {
             Self::Tmux
-        } else if is_set("STY") || is_screen_default {
+        } else if is_set("STY") || term == "screen" || term.starts_with("screen.") {
             Self::Screen
         } else {
             Self::None
@@ -89,11 +91,12 @@ mod tests {
         assert_eq!(detect(&[("TERM", "screen.xterm-256color")]), Multiplexer::Screen);
         assert_eq!(detect(&[("TERM", "xterm"), ("STY", "1.pts")]), Multiplexer::Screen);
 
-        let detect_nested = |term| detect(&[("TERM", term), ("STY", "1.pts"), ("TMUX", "1")]);
-        assert_eq!(detect_nested("screen"), Multiplexer::Screen);
-        assert_eq!(detect_nested("screen.xterm"), Multiplexer::Screen);
-        assert_eq!(detect_nested("screen-256color"), Multiplexer::Tmux);
-        assert_eq!(detect_nested("tmux-256color"), Multiplexer::Tmux);
+        let detect_nested = |term| {
+            let termcap = ("TERMCAP", "SC|screen-bce|VT 100");
+            detect(&[("TERM", term), termcap, ("STY", "1.pts"), ("TMUX", "/run/tmux,1,0")])
+        };
+        assert_eq!(detect_nested("screen-bce"), Multiplexer::Screen);
+        assert_eq!(detect_nested("screen"), Multiplexer::Tmux);
     }
 
     proptest! {
