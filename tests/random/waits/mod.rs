@@ -27,6 +27,9 @@ fn try_seed(seed: u64) -> Option<String> {
     if day.fate == Fate::Works && !is_subject_deleted && has_failed {
         faults.push("the command has failed without a reason".to_owned());
     }
+    if facts.outcome.is_none() && facts.deleted.is_none() {
+        faults.push("the release cannot be rolled back".to_owned());
+    }
 
     if faults.is_empty() {
         return None;

@@ -12,7 +12,7 @@ use dropscale::control::worker::{ClusterSetup, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::release::Deployment;
 use dropscale::scaling::Phase;
-use dropscale::simulator::{Call, Flaw, State, World};
+use dropscale::simulator::{Call, Droplet, Flaw, State, World};
 use dropscale::worker::ReleaseError;
 use tokio::time::{sleep, timeout};
 
@@ -57,8 +57,9 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     let story = async {
         let command = Box::pin(ask(day, &bench, subject)).await;
         sleep(MINUTE * 20).await;
-        // Autoscaling may have started another addition meanwhile.
-        if bench.world.with(|world| world.droplets().any(has_operation)) {
+        // A later addition needs time too, and an earlier clone's confirmation can wait for its lock.
+        let is_later = |it: &Droplet| has_operation(it) && it.created_at_ms > command.ended_at_ms;
+        if bench.world.with(|world| world.droplets().any(is_later)) {
             sleep(MINUTE * 20).await;
         }
         command
