@@ -106,6 +106,8 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
         assert!(droplets.iter().all(|droplet| droplet["requests"] == 200), "{rotated:#}");
     }
 
+    // The period is shortened to whole seconds, so it could still hold requests of the bot.
+    servers.wait_for_later_check("web002/log/apache2/access.log");
     servers.rotate("web002/log/apache2/access.log", "compress");
     for flags in [&[][..], &["--file", "~/log/*/*.log", "--on", "base,web002"]] {
         let (_, compressed) = summary(&fleet, flags);

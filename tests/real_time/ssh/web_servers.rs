@@ -9,6 +9,8 @@ use std::os::unix::net::UnixStream;
 use std::process::{Child, Command};
 use std::{fs, thread};
 
+use jiff::Timestamp;
+
 use super::fleet::Fleet;
 use crate::{poll, reserved_port};
 
@@ -72,6 +74,15 @@ impl<'a> WebServers<'a> {
             let logs = ACCESS_LOGS.map(|log| fs::read_to_string(self.fleet.path(log)).unwrap());
             let all = logs.concat();
             all.matches("HTTP/1.1").count() == self.sent && all.contains("GET / HTTP/1.0")
+        });
+    }
+
+    /// Waits until a log has a health check from a later second than all requests so far.
+    pub fn wait_for_later_check(&self, log: &str) {
+        let started_s = Timestamp::now().as_second();
+        poll::until("later health check", || {
+            let modified = fs::metadata(self.fleet.path(log)).unwrap().modified().unwrap();
+            Timestamp::try_from(modified).unwrap().as_second() > started_s
         });
     }
 
