@@ -25,7 +25,8 @@ mod words;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use evidence::assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, ErrorReport, Fit,
-    Harm, Hold, HoldCause, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, RecurringErrors, Ruler, Side,
+    Harm, Hold, HoldCause, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, Recurrence, RecurringErrors,
+    Ruler, Side,
 };
 pub(crate) use evidence::diagnosis::{
     CLEARLY_MORE, Evidence, LoadDiagnosis, LoadSource, LostTraffic, Past, RESPONSE_STEPS,

@@ -20,6 +20,11 @@ const WARN_SHARE: f64 = 0.05;
 const SURELY_HIGH: f64 = WARN_SHARE * 1.5;
 const MAYBE_HIGH: f64 = WARN_SHARE * 0.7;
 
+/// The errors from which waves start an alarm.
+const WAVE_ERRORS: f64 = 60.0;
+const SURELY_MANY: f64 = WAVE_ERRORS * 1.5;
+const MAYBE_MANY: f64 = WAVE_ERRORS * 0.7;
+
 const SAMPLE_MINUTES: u32 = 2;
 const WAVE_MINUTES: u32 = 30;
 const CHECKS_PER_MINUTE: u32 = 3;
@@ -45,6 +50,16 @@ struct Message {
 struct Sample {
     minute: u32,
     share: f64,
+    errors: f64,
+}
+
+impl Sample {
+    fn take(world: &World, minute: u32) -> Self {
+        let traffic = world.balancers().last().unwrap().traffic;
+        let share = 1.0 - traffic.responses_per_second / traffic.requests_per_second;
+        let errors = share * traffic.requests_per_second * f64::from(SAMPLE_MINUTES * 60);
+        Self { minute, share, errors }
+    }
 }
 
 /// Returns hours of blips, jobs, outages, crash loops, waves and low errors, with any pause between them.
@@ -89,11 +104,6 @@ fn draw_day(seed: u64) -> Day {
     Day { driver: Driver::Service, ..draw(seed) }
 }
 
-fn failing_share(world: &World) -> f64 {
-    let traffic = world.balancers().last().unwrap().traffic;
-    1.0 - traffic.responses_per_second / traffic.requests_per_second
-}
-
 /// What the visitors saw on a day, and what the service sent.
 struct Record {
     day: Day,
@@ -107,19 +117,20 @@ struct Record {
 impl Record {
     fn of(day: Day) -> Self {
         let mut messages = Vec::new();
-        let mut shares = Vec::new();
+        let mut checks = Vec::new();
         let outcome = run_with(&day, async |stage| {
-            shares.push(stage.cloud.world().with(|world| failing_share(world)));
+            checks.push(stage.cloud.world().with(|world| Sample::take(world, 0)));
             let handle = stage.start_service();
             let mut feed = NotificationFeed::default();
             for check in 1..u32::MAX {
                 sleep(MINUTE / CHECKS_PER_MINUTE).await;
-                shares.push(stage.cloud.world().with(|world| failing_share(world)));
+                let minute = check / CHECKS_PER_MINUTE;
+                checks.push(stage.cloud.world().with(|world| Sample::take(world, minute)));
                 let now = stage.cloud.world().clock().now();
                 for body in feed.update(&handle.state.borrow().clusters[0], now) {
                     let resolved = body["resolved"].as_str();
                     messages.push(Message {
-                        minute: check / CHECKS_PER_MINUTE,
+                        minute,
                         event: resolved.or(body["event"].as_str()).unwrap().to_owned(),
                         is_alarm: resolved.is_none(),
                         text: body["message"].as_str().unwrap().to_owned(),
@@ -131,9 +142,9 @@ impl Record {
         // Samples are taken at the odd minutes of the day.
         let mut samples = Vec::new();
         for minute in (1..day.minutes - 1).step_by(SAMPLE_MINUTES as usize) {
-            samples.push(Sample { minute, share: shares[(minute * CHECKS_PER_MINUTE) as usize] });
+            samples.push(checks[(minute * CHECKS_PER_MINUTE) as usize]);
         }
-        Self { day, outcome, samples, has_bad_start: shares[0] > MAYBE_HIGH, messages }
+        Self { day, outcome, samples, has_bad_start: checks[0].share > MAYBE_HIGH, messages }
     }
 
     /// Returns the most minutes that can pass between a sample and its message.
@@ -171,15 +182,19 @@ impl Record {
         self.count_above(limit, minute, 1) == 1 && self.count_above(limit, minute, 6) >= 3
     }
 
-    /// Only the samples after the minute `since` count.
-    fn do_errors_come_in_waves(&self, limit: f64, minute: u32, since: u32) -> bool {
+    /// Returns the errors in the high samples, if they come in waves. Only those after `since` count.
+    fn errors_in_waves(&self, limit: f64, minute: u32, since: u32) -> Option<f64> {
         let count = (minute.saturating_sub(since).min(WAVE_MINUTES)).div_ceil(SAMPLE_MINUTES);
         let count = count as usize;
         // The minutes before the day were calm.
         let mean = self.last_shares(minute, count).iter().sum::<f64>() / count as f64;
-        self.count_above(limit, minute, 1) == 1
+        let are_waves = self.count_above(limit, minute, 1) == 1
             && self.count_above(limit, minute, count) >= 4
-            && mean > limit
+            && mean > limit;
+
+        let known = self.samples.iter().rev().filter(|sample| sample.minute <= minute);
+        let high = known.take(count).filter(|sample| sample.share > limit);
+        are_waves.then(|| high.map(|sample| sample.errors).sum())
     }
 
     fn last_end(&self, minute: u32) -> u32 {
@@ -187,9 +202,9 @@ impl Record {
         ends.last().map_or(0, |end| end.minute)
     }
 
-    fn may_errors_go_on(&self, minute: u32) -> bool {
-        self.do_errors_go_on(MAYBE_HIGH, minute)
-            || self.do_errors_come_in_waves(MAYBE_HIGH, minute, self.last_end(minute))
+    fn may_errors_go_on(&self, minute: u32, least_in_waves: f64) -> bool {
+        let in_waves = self.errors_in_waves(MAYBE_HIGH, minute, self.last_end(minute));
+        self.do_errors_go_on(MAYBE_HIGH, minute) || in_waves >= Some(least_in_waves)
     }
 
     /// Returns the minutes of the samples in this many minutes before one.
@@ -243,7 +258,7 @@ impl Record {
         let is_relapse = self.last_word(minute).is_some_and(|last| last.minute + 50 >= minute);
         let last_end = self.last_end(minute + self.delay());
         let must_be_known = self.count_above(SURELY_HIGH, minute, 3) == 3
-            || self.do_errors_come_in_waves(SURELY_HIGH, minute, last_end)
+            || self.errors_in_waves(SURELY_HIGH, minute, last_end) >= Some(SURELY_MANY)
             || (is_relapse && self.do_errors_go_on(SURELY_HIGH, minute));
         must_be_known && !(minute..=minute + self.delay()).any(|at| self.is_alarm_open(at))
     }
@@ -259,7 +274,7 @@ impl Record {
             return false;
         }
         let mut candidates = self.sampled_before(minute, self.delay() + SAMPLE_MINUTES);
-        !candidates.any(|at| self.may_errors_go_on(at))
+        !candidates.any(|at| self.may_errors_go_on(at, MAYBE_MANY))
     }
 
     fn is_end_overdue(&self, minute: u32) -> bool {
@@ -273,7 +288,7 @@ impl Record {
         }
         let mut recent = self.sampled_before(minute, longest_wait);
         self.is_alarm_open(minute)
-            && !recent.any(|at| self.may_errors_go_on(at) || may_be_diluted(at))
+            && !recent.any(|at| self.may_errors_go_on(at, 0.0) || may_be_diluted(at))
     }
 
     fn is_rise_silent(&self, minute: u32) -> bool {

@@ -22,7 +22,8 @@ use crate::model::findings::{
     ReleaseFinding, STATUS_PAGE, describe_lost_base, errors_finding,
 };
 use crate::model::policy::{
-    Decision, ErrorReport, NEWS_INTERVAL, Reason, RecurringErrors, Refusal, ScalingAction,
+    Decision, ErrorReport, NEWS_INTERVAL, Reason, Recurrence, RecurringErrors, Refusal,
+    ScalingAction,
 };
 use crate::model::release::describe_outcome;
 
@@ -236,12 +237,17 @@ impl CurrentAlerts {
         }
 
         let recurring = RecurringErrors::find(observation, &spec.timing, policy, recovered_at);
-        let Some(RecurringErrors { percent, age, are_waves }) = recurring else { return };
+        let Some(RecurringErrors { percent, age, pattern }) = recurring else { return };
+        if pattern == Recurrence::FaintWaves {
+            self.lingering.insert(SERVER_ERRORS);
+            return;
+        }
+
         let finding = errors_finding(percent, observation, spec, policy);
         let Some(errors) = problems.describe([&finding]).pop() else { return };
         let alert = self.add(SERVER_ERRORS, CurrentAlert::of_errors(&errors, cluster));
         alert.age = age;
-        if are_waves {
+        if pattern == Recurrence::Waves {
             alert.has_lasted = true;
             alert.text = format!("{}. The errors come in waves", alert.text);
         }

@@ -453,16 +453,14 @@ fn the_machine_keeps_its_laws_on_random_readings() {
     }
 }
 
-#[test]
-fn a_lucky_sample_of_a_quiet_site_ends_no_alarm() {
-    // No three of the later samples have ten errors together.
-    let errors = [4.0, 4.0, 4.0, 2.0, 2.0, 1.0, 2.0, 2.0, 0.0, 2.0, 1.0, 2.0, 0.0, 2.0, 2.0];
-    let state = |minute: u64| {
+/// Returns the notifications of a site whose samples have this many responses, and these errors.
+fn sent_for_errors(all: f64, errors: &[f64]) -> Vec<(u64, &'static str)> {
+    sent(|minute| {
         let mut responses = Vec::new();
         for (index, at_minute) in (0..=minute).step_by(2).enumerate() {
             responses.push(Responses {
                 at: now() - Duration::from_secs((minute - at_minute) * 60),
-                all: 5.0,
+                all,
                 server_errors: errors.get(index).copied().unwrap_or(0.0),
                 ..Responses::default()
             });
@@ -473,6 +471,25 @@ fn a_lucky_sample_of_a_quiet_site_ends_no_alarm() {
         state.findings =
             crate::model::findings::findings(observation, &state.spec, &state.policy).into();
         state
-    };
-    assert_eq!(sent(state), [(4, "server_errors"), (34, "recovered")]);
+    })
+}
+
+#[test]
+fn a_lucky_sample_of_a_quiet_site_ends_no_alarm() {
+    // No three of the later samples have ten errors together.
+    let errors = [4.0, 4.0, 4.0, 2.0, 2.0, 1.0, 2.0, 2.0, 0.0, 2.0, 1.0, 2.0, 0.0, 2.0, 2.0];
+    assert_eq!(sent_for_errors(5.0, &errors), [(4, "server_errors"), (34, "recovered")]);
+}
+
+#[test]
+fn waves_start_an_alarm_from_sixty_errors() {
+    let waves = |errors: f64| [errors, 0.0, 0.0, 0.0].repeat(4);
+    assert_eq!(sent_for_errors(20.0, &waves(14.0)), []);
+    assert_eq!(sent_for_errors(20.0, &waves(15.0)), [(24, "server_errors"), (30, "recovered")]);
+}
+
+#[test]
+fn faint_waves_after_an_outage_are_no_relapse() {
+    let errors = [vec![8.0; 3], vec![0.0; 5], [4.0, 0.0, 0.0].repeat(7)].concat();
+    assert_eq!(sent_for_errors(8.0, &errors), [(4, "server_errors"), (10, "recovered")]);
 }

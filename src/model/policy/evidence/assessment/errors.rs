@@ -19,6 +19,9 @@ const RECURRENCE_STEPS: u32 = 6;
 /// A job or a restart spoils fewer. The steps must also be high as a whole, or usual errors would do.
 const WAVE_SAMPLES: usize = 4;
 const WAVE_STEPS: u32 = 15;
+/// The fewest errors in the high samples of waves that start an alarm. On a quiet night, a scanner or
+/// a monitor gets up to half as many.
+const WAVE_ERRORS: f64 = 60.0;
 
 /// Errors are much worse if they are this many times as high as a known level, or this many points higher.
 const WORSE_FACTOR: f64 = 3.0;
@@ -76,7 +79,17 @@ pub(crate) struct RecurringErrors {
     pub percent: f64,
     /// The time from the first high sample of the period to the newest.
     pub age: Duration,
-    pub are_waves: bool,
+    pub pattern: Recurrence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Recurrence {
+    /// Waves with enough errors to start an alarm.
+    Waves,
+    /// Three high samples among the last six.
+    Frequent,
+    /// Waves with so few errors that they only keep an alarm open.
+    FaintWaves,
 }
 
 impl RecurringErrors {
@@ -99,24 +112,32 @@ impl RecurringErrors {
 
         let start = newest.at - timing.metrics_step * WAVE_STEPS;
         let half_hour = after(start.max(recovered_at.unwrap_or(start)));
-        let mut high: Vec<Responses> = high_among(half_hour);
-        let are_waves = are_enough(&high, WAVE_SAMPLES) && is_high(&Responses::sum(half_hour)?);
-        if !are_waves {
-            high = high_among(after(newest.at - timing.metrics_step * RECURRENCE_STEPS));
-        }
-        if !are_enough(&high, LASTING_SAMPLES) {
+        let crests: Vec<Responses> = high_among(half_hour);
+        let are_waves = are_enough(&crests, WAVE_SAMPLES) && is_high(&Responses::sum(half_hour)?);
+        let recent = high_among(after(newest.at - timing.metrics_step * RECURRENCE_STEPS));
+
+        let (pattern, high) = if are_waves && count_errors(&crests) >= WAVE_ERRORS {
+            (Recurrence::Waves, crests)
+        } else if are_enough(&recent, LASTING_SAMPLES) {
+            (Recurrence::Frequent, recent)
+        } else if are_waves {
+            (Recurrence::FaintWaves, crests)
+        } else {
             return None;
-        }
+        };
 
         let percent = Responses::sum(last(&high, LASTING_SAMPLES))?.error_share() * 100.0;
-        Some(Self { percent, age: elapsed(high.first()?.at, newest.at), are_waves })
+        Some(Self { percent, age: elapsed(high.first()?.at, newest.at), pattern })
     }
 }
 
 /// Returns true if there are at least this many samples, with more than a few errors together.
 fn are_enough(samples: &[Responses], least_count: usize) -> bool {
-    let errors: f64 = samples.iter().map(|step| step.server_errors).sum();
-    samples.len() >= least_count && errors >= FEW_ERRORS
+    samples.len() >= least_count && count_errors(samples) >= FEW_ERRORS
+}
+
+fn count_errors(samples: &[Responses]) -> f64 {
+    samples.iter().map(|step| step.server_errors).sum()
 }
 
 /// What an alert says about errors, and the rises that could make it news.

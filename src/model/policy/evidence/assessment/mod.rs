@@ -21,7 +21,9 @@ use std::collections::BTreeMap;
 
 pub(crate) use capacity::{CapacityEstimate, CapacitySource, Fit};
 pub(crate) use cpu_line::{CpuLine, CpuPoint};
-pub(crate) use errors::{ErrorLevel, ErrorReport, LASTING_SAMPLES, NEWS_INTERVAL, RecurringErrors};
+pub(crate) use errors::{
+    ErrorLevel, ErrorReport, LASTING_SAMPLES, NEWS_INTERVAL, Recurrence, RecurringErrors,
+};
 pub(crate) use harm::Harm;
 pub(crate) use hold::{Hold, HoldCause, HoldEnd};
 pub(crate) use ruler::{Ruler, Side};
