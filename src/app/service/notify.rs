@@ -15,7 +15,8 @@ use crate::config::{AlertEvent, Receiver, Subscription};
 /// How many notifications can wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
+/// The time between heartbeats. By default, Uptime Kuma alerts after a gap of 61 seconds.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(45);
 
 /// The delay before the first retry. It doubles with each further one.
 const MIN_DELAY: Duration = Duration::from_secs(1);
@@ -76,8 +77,8 @@ impl Notifier {
         }
     }
 
-    /// Sends a heartbeat if a minute has passed since the last one, so that an outside service
-    /// notices when this one dies. Call it every few seconds.
+    /// Sends a heartbeat if one is due, so that an outside service notices when this one dies. Call it
+    /// every few seconds.
     pub fn send_heartbeat(&mut self) {
         if self.last_heartbeat.is_some_and(|at| at.elapsed() < HEARTBEAT_INTERVAL) {
             return;
@@ -335,5 +336,19 @@ mod tests {
             );
         }
         assert_eq!(last(StatusCode::BAD_REQUEST).await, Some(attempt(0, "only")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn heartbeats_are_less_than_a_minute_apart_even_if_the_checks_are_slow() {
+        for (check_s, gap_s) in [(1, 45), (7, 49), (14, 56)] {
+            let mut notifier = Notifier::start(&[]);
+            notifier.send_heartbeat();
+            let first = notifier.last_heartbeat.unwrap();
+            while notifier.last_heartbeat == Some(first) {
+                tokio::time::advance(Duration::from_secs(check_s)).await;
+                notifier.send_heartbeat();
+            }
+            assert_eq!(first.elapsed().as_secs(), gap_s);
+        }
     }
 }
