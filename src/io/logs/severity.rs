@@ -87,6 +87,14 @@ fn may_state_level(text: &str) -> bool {
     text.contains('{') || text.split('=').any(is_level_key)
 }
 
+/// Recognises a record of Nextcloud by its fields. Inside a wrapper, their quotes are escaped.
+fn is_of_nextcloud(text: &str) -> bool {
+    let has_field = |name: &str| {
+        text.contains(&format!(r#""{name}":"#)) || text.contains(&format!(r#""{name}\":"#))
+    };
+    has_field("reqId") && has_field("app")
+}
+
 impl Severity {
     /// Converts a priority of syslog.
     pub(super) fn of_priority(priority: &str) -> Self {
@@ -123,11 +131,22 @@ impl Severity {
 
     /// Returns true if a line is an error by its level, and not only by its status.
     pub(super) fn states_error(text: &str) -> bool {
-        LEVELS.first(text).is_some_and(|(_, level)| Self::of_level(level) == Self::Error)
+        Self::stated_in(text) == Some(Self::Error)
+    }
+
+    fn stated_in(text: &str) -> Option<Self> {
+        let (_, level) = LEVELS.first(text)?;
+        // Nextcloud counts from 0 for debugging to 4 for fatal errors, and syslog the other way round.
+        Some(match level {
+            "0" | "1" if is_of_nextcloud(text) => Self::Info,
+            "2" if is_of_nextcloud(text) => Self::Warning,
+            "4" if is_of_nextcloud(text) => Self::Error,
+            _ => Self::of_level(level),
+        })
     }
 
     fn of_plain_text(text: &str) -> Self {
-        let stated = LEVELS.first(text).map(|(_, level)| Self::of_level(level));
+        let stated = Self::stated_in(text);
         let status = STATUSES.first(text);
 
         let is_server_error = status.is_some_and(|(_, code)| code.starts_with('5'));
@@ -243,5 +262,28 @@ mod tests {
         ] {
             assert_eq!(Severity::of_text(text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn only_nextcloud_counts_its_levels_upwards() {
+        use Severity::{Error, Info, Warning};
+
+        let severities = |record: &str| {
+            ["0", "1", "2", "3", "4"].map(|level| Severity::of_text(&record.replace('#', level)))
+        };
+        let nextcloud = r#"{"reqId":"a","level":#,"app":"core","message":"Updated item"}"#;
+        let docker = serde_json::json!({ "log": nextcloud }).to_string();
+        let cut_off = docker.trim_end_matches(['"', '}']);
+        for record in [nextcloud, &docker, cut_off, &format!("cloud-1  | {nextcloud}")] {
+            assert_eq!(severities(record), [Info, Info, Warning, Error, Error], "{record}");
+        }
+
+        for record in [
+            r#"{"version":"1.1","short_message":"x","level":#,"_reqId":"a","_app":"shop"}"#,
+            r#"{"level":#,"app":"shop","message":"reqId"}"#,
+        ] {
+            assert_eq!(severities(record), [Error, Error, Error, Error, Warning], "{record}");
+        }
+        assert_eq!(Severity::of_text(r#"{"level":50,"reqId":"a","app":"shop"}"#), Error);
     }
 }
