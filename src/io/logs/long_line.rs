@@ -1,5 +1,6 @@
 //! Shortens a line that is too long to keep. Servers write the status after the query, and Caddy even
-//! after all headers, so cutting off the end would turn a failed request into none.
+//! after all headers, so cutting off the end would turn a failed request into none. Likewise, what a search
+//! finds is kept wherever it stands.
 
 use super::request::read_request;
 
@@ -11,6 +12,9 @@ const WORD_LIMITS: [usize; 3] = [2000, 400, 80];
 
 /// The length of the longest escape sequence, such as `\u00e9`.
 const ESCAPE_BYTES: usize = 6;
+
+/// How many characters are kept on each side of what a search finds in a removed part.
+const CONTEXT_CHARS: usize = 100;
 
 /// What can be kept of a long line.
 #[derive(Debug, PartialEq)]
@@ -61,6 +65,26 @@ fn cut_word(word: &str, limit: usize) -> String {
     let last_backslashes = content.len() - content.trim_end_matches('\\').len();
     let escape = if last_backslashes % 2 == 1 { "\\" } else { "" };
     format!("{start}…{escape}{}", &word[content.len()..])
+}
+
+/// Returns the first match of `lowercase` in a line, with the text around it.
+pub fn excerpt(line: &str, lowercase: &str) -> Option<String> {
+    let found_at = line.to_lowercase().find(lowercase)?;
+
+    // A letter can have another length in lower case, so the place is counted in characters.
+    let mut lowercase_bytes = 0;
+    let before = line.chars().take_while(|character| {
+        lowercase_bytes += character.to_lowercase().map(char::len_utf8).sum::<usize>();
+        lowercase_bytes <= found_at
+    });
+    let mut rest = line.chars().skip(before.count().saturating_sub(CONTEXT_CHARS));
+
+    let length = lowercase.chars().count() + 2 * CONTEXT_CHARS;
+    let mut excerpt: String = rest.by_ref().take(length).collect();
+    if rest.next().is_some() {
+        excerpt.push('…');
+    }
+    Some(excerpt)
 }
 
 fn first_chars(text: &str, count: usize) -> &str {

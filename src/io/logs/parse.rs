@@ -20,7 +20,7 @@ use super::severity::is_inside_trace;
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
-use crate::util::text::{escape, is_plain_ascii};
+use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii};
 use crate::util::zone::split_offset;
 
 /// How long after a line with a time stamp further lines can continue it, as in a stack trace.
@@ -51,6 +51,8 @@ pub struct LineParser {
     /// The time of the connection, by the droplet's clock.
     pub connected_at: Timestamp,
     pub purpose: Purpose,
+    /// A text in lower case that must survive when a line is shortened. Empty without a search.
+    pub search: String,
     started: Instant,
     zone: Offset,
     /// The path of the file that `tail` is printing.
@@ -103,6 +105,7 @@ impl LineParser {
             origin,
             connected_at,
             purpose: Purpose::Lines,
+            search: String::new(),
             started: Instant::now(),
             zone,
             file: String::new(),
@@ -277,8 +280,8 @@ impl LineParser {
 
         let mut lines = Vec::new();
         for text in message.lines() {
-            let text = self.keep_status(text);
-            lines.push(self.line(at, &program, severity, &text));
+            let text = self.shorten(text);
+            lines.push(self.line(at, &program, severity, text));
         }
         Some(lines)
     }
@@ -310,7 +313,7 @@ impl LineParser {
             None => Severity::of_text(text),
         };
 
-        let content = self.keep_status(content);
+        let content = self.shorten(content);
         let path = path.unwrap_or(&self.file);
         match self.has_times.get_mut(path) {
             Some(has_times) => *has_times |= stamp.is_some(),
@@ -320,7 +323,19 @@ impl LineParser {
             Purpose::Lines => path.rsplit('/').next().unwrap_or(path),
             Purpose::Summary => path,
         };
-        self.line(at, source, severity, &content)
+        self.line(at, source, severity, content)
+    }
+
+    /// Returns what is kept of a line, safe to print. It matches the search if the whole line does.
+    fn shorten(&mut self, text: &str) -> String {
+        let kept = printable(&self.keep_status(text));
+        if self.search.is_empty() || kept == text || contains_ignoring_case(&kept, &self.search) {
+            return kept;
+        }
+        match long_line::excerpt(&escape(text), &self.search) {
+            Some(excerpt) => format!("{} … {excerpt}", kept.trim_end_matches('…')),
+            None => kept,
+        }
     }
 
     /// Shortens a long request so that its status survives, or adds a notice if that is impossible.
@@ -348,14 +363,8 @@ impl LineParser {
         Some(previous.at)
     }
 
-    fn line(&self, at: Timestamp, source: &str, severity: Severity, text: &str) -> LogLine {
-        LogLine {
-            at,
-            origin: Arc::clone(&self.origin),
-            source: printable(source),
-            severity,
-            text: printable(text),
-        }
+    fn line(&self, at: Timestamp, source: &str, severity: Severity, text: String) -> LogLine {
+        LogLine { at, origin: Arc::clone(&self.origin), source: printable(source), severity, text }
     }
 }
 
@@ -517,6 +526,43 @@ mod tests {
 
         let entry = json!({ "__REALTIME_TIMESTAMP": "7000000", "MESSAGE": b"\x1b[32mpaid\x1b[0m" });
         assert_eq!(parse(LogSource::default(), &entry.to_string()), ["7  Info paid"]);
+    }
+
+    fn search(purpose: Purpose, line: &str, lowercase: &str) -> String {
+        let origin = LogOrigin::new(&Droplet::example(1, "web"));
+        let parser = LineParser::new(LogSource::Command(String::new()), origin, "600 +0000 N");
+        let mut parser = LineParser { purpose, search: lowercase.to_owned(), ..parser.unwrap() };
+        parser.parse(line).unwrap().remove(0).text
+    }
+
+    #[test]
+    fn a_request_keeps_its_status_and_what_is_searched_in_its_query() {
+        let target = format!("/?a={0}&id=7F3A&b={0}", "x".repeat(5000));
+        let record = json!({ "request": { "method": "GET", "uri": target }, "status": 502 });
+        let stock =
+            format!(r#"::1 - - [01/Jan/1970:00:00:07 +0000] "GET {target} HTTP/1.1" 502 5"#);
+        for line in [record.to_string(), stock] {
+            let kept = search(Purpose::Summary, &line, "id=7f3a");
+            assert!(kept.contains("id=7F3A"), "{kept}");
+            assert_eq!(read_request(&kept).unwrap().status, Some(502), "{kept}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
+
+        #[test]
+        fn a_shortened_line_matches_a_search_if_the_whole_line_does(
+            filler in "[a İẞé\\x01]{1,4}",
+            before in prop_oneof![0..6000_usize, 3990..4010_usize],
+            after in 0..300_usize,
+        ) {
+            let fill = |count| filler.chars().cycle().take(count).collect::<String>();
+            let line = format!("{}Trace-Ä7{}", fill(before), fill(after));
+            let kept = search(Purpose::Lines, &line, "trace-ä7");
+            prop_assert!(kept.contains("Trace-Ä7") && kept.chars().count() < MAX_LINE_CHARS + 300);
+            prop_assert_eq!(search(Purpose::Lines, &line, "trace-ä8"), printable(&line));
+        }
     }
 
     proptest! {

@@ -17,7 +17,8 @@ impl LogReader for Ssh {
     }
 }
 
-/// A reader for the summary, which adds rotated files and, by default, the logs of web servers.
+/// A reader for the summary, which adds rotated files and, by default, the logs of web servers. It also
+/// reports the lines that don't match the search, because only all lines show where a log was cut.
 pub(crate) struct SummaryReader(pub Ssh);
 
 impl LogReader for SummaryReader {
@@ -39,9 +40,14 @@ async fn read_with_retries(
         query.since = query.since.max(droplet.created_at);
     }
 
+    let search = query.grep.clone();
+    if purpose == Purpose::Summary {
+        query.grep.clear();
+    }
+
     let mut reconnect = Reconnect::default();
     loop {
-        let end = match read(&ssh, &droplet, &mut query, &sink, purpose).await {
+        let end = match read(&ssh, &droplet, &mut query, &search, &sink, purpose).await {
             Ok(code) => LogNotice::Exited(code),
             Err(error) => LogNotice::Unreachable(error),
         };
@@ -70,6 +76,7 @@ async fn read(
     ssh: &Ssh,
     droplet: &Droplet,
     query: &mut LogQuery,
+    search: &str,
     sink: &LogSink,
     purpose: Purpose,
 ) -> Result<i32, SshError> {
@@ -85,6 +92,7 @@ async fn read(
         return Err(SshError::Connection("cannot run `sh` and `date` there".to_owned()));
     };
     parser.purpose = purpose;
+    search.clone_into(&mut parser.search);
     sink.notify(LogNotice::Connected).await;
 
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };

@@ -10,7 +10,7 @@ use super::parse::{FILE_HEADING, LineParser, message};
 use super::past::PastLines;
 use super::script::PAST_ENDS;
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
-use crate::io::ssh::{LineReader, SshError};
+use crate::io::ssh::{LineReader, MAX_LINE_KIB, SshError};
 use crate::model::cluster::{LogSource, short_list};
 use crate::util::text::contains_ignoring_case;
 
@@ -194,12 +194,30 @@ impl LogStream<'_> {
                 {
                     self.newest = Some(last.at);
                 }
+                self.report_unsearched(&lines).await;
                 lines
+            }
+            // An entry of the systemd journal is no valid JSON without its end.
+            Err(_) if self.output.was_cut() => {
+                let text = format!("skipping entries that are larger than {MAX_LINE_KIB} KiB");
+                self.sink.notify(message(&text)).await;
+                Vec::new()
             }
             Err(notice) => {
                 self.sink.notify(notice).await;
                 Vec::new()
             }
+        }
+    }
+
+    /// Says if the line that was just read may have matched the search in the part that it has lost.
+    async fn report_unsearched(&mut self, lines: &[LogLine]) {
+        let may_be_missed = |line: &LogLine| {
+            line.at >= self.query.since && !contains_ignoring_case(&line.text, &self.parser.search)
+        };
+        if self.output.was_cut() && lines.iter().any(may_be_missed) {
+            let text = format!("only the first {MAX_LINE_KIB} KiB of some lines were searched");
+            self.sink.notify(message(&text)).await;
         }
     }
 }
@@ -246,7 +264,9 @@ mod tests {
         let origin = LogOrigin::new(&Droplet::example(1, "web"));
         let sink = &LogSink { origin, reports, without_times: Arc::default() };
         let source = LogSource::Command(String::new());
-        let parser = LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
+        let mut parser =
+            LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
+        grep.clone_into(&mut parser.search);
         let query = &LogQuery {
             source,
             since: Timestamp::UNIX_EPOCH,
@@ -347,5 +367,20 @@ mod tests {
             read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1,
             ["", "Needle"]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_search_says_when_a_line_is_too_long_for_it() {
+        let line = format!("{} needle\n", "x".repeat(MAX_LINE_KIB * 1024));
+        let notice = r#"Message("only the first 256 KiB of some lines were searched")"#;
+        assert_eq!(read(LogEnd::Never, "needle", line).await.1, ["", notice]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_entry_of_the_journal_that_is_too_large_is_reported() {
+        let message = "x".repeat(MAX_LINE_KIB * 1024);
+        let entry = format!("{{\"__REALTIME_TIMESTAMP\":\"7\",\"MESSAGE\":\"{message}\"}}\n");
+        let notices = notices(LogSource::default(), &entry).await;
+        assert_eq!(notices, ["skipping entries that are larger than 256 KiB"; 2]);
     }
 }

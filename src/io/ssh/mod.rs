@@ -23,6 +23,7 @@ use std::time::Duration;
 pub use address::{AddressChoice, check_running};
 pub use client::Ssh;
 pub(crate) use hooks::ConfiguredHooks;
+pub(crate) use output::MAX_KIB as MAX_LINE_KIB;
 pub use output::{Captured, LineReader};
 pub(crate) use process::{RemoteCommand, StartError};
 pub use process::{RemoteProcess, RemoteResult};

@@ -8,7 +8,8 @@ use tokio::task::coop::consume_budget;
 use crate::util::text::escape;
 
 /// The most bytes that are kept of an output, or of one line.
-const MAX_BYTES: usize = 256 * 1024;
+pub(crate) const MAX_KIB: usize = 256;
+const MAX_BYTES: usize = MAX_KIB * 1024;
 
 /// How much of the end of a longer output is kept as well.
 const END_BYTES: usize = 8 * 1024;
@@ -92,11 +93,12 @@ impl Captured {
 pub struct LineReader {
     input: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     line: Captured,
+    was_cut: bool,
 }
 
 impl LineReader {
     pub fn new(input: impl AsyncRead + Send + Unpin + 'static) -> Self {
-        Self { input: BufReader::new(Box::new(input)), line: Captured::default() }
+        Self { input: BufReader::new(Box::new(input)), line: Captured::default(), was_cut: false }
     }
 
     /// Returns the next line without its end, or `None` at the end of the output.
@@ -130,7 +132,13 @@ impl LineReader {
         }
     }
 
+    /// Returns true if the last line was too long, and has lost its end.
+    pub(crate) fn was_cut(&self) -> bool {
+        self.was_cut
+    }
+
     fn take_line(&mut self) -> String {
+        self.was_cut = self.line.skipped_bytes > 0;
         let mut line = mem::take(&mut self.line).bytes;
         line.pop_if(|last| *last == b'\r');
         // The strict conversion is several times quicker.
@@ -166,6 +174,7 @@ mod tests {
         let mut reader = LineReader::new(Cursor::new(bytes));
         for expected in ["one", "", "\u{fffd}", &"x".repeat(MAX_BYTES), "last"] {
             assert_eq!(reader.next().await.unwrap(), expected);
+            assert_eq!(reader.was_cut(), expected.len() == MAX_BYTES);
         }
         assert_eq!(reader.next().await, None);
     }

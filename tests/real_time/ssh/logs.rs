@@ -252,3 +252,22 @@ fn more_droplets_are_followed_than_the_soft_limit_of_open_files_allows() {
     fleet.api.droplets().iter().for_each(|name| logs.expect(&format!("hello from {name}")));
     assert!(!logs.seen.concat().contains("open files"), "{:#?}", logs.seen);
 }
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_search_finds_an_id_after_a_long_stack_trace() {
+    let fleet = Fleet::start(0);
+    let entry = json!({
+        "@timestamp": Timestamp::now(), "level": "ERROR", "message": "no stock",
+        "stack_trace": "\tat shop.Cart.add(Cart.java:7)\n".repeat(300), "trace_id": "7F3A9C",
+    });
+    fleet.write("base/app.log", &format!("{entry}\n"));
+
+    let (code, out, err) = fleet.run(&["logs", "--grep", "7f3a9c"]);
+    assert_eq!((code, err.as_str()), (0, ""));
+    assert!(out.contains("no stock") && out.ends_with("\"trace_id\":\"7F3A9C\"}\n"), "{out}");
+    for (id, is_counted) in [("7f3a9c", true), ("7f3a9d", false)] {
+        let (_, out, _) = fleet.run(&["logs", "--summary", "--grep", id]);
+        assert_eq!(out.contains("no stock"), is_counted, "{out}");
+    }
+}

@@ -43,8 +43,7 @@ pub async fn run(
     subject: Subject<'_>,
     console: Console,
 ) -> Result<Exit, Failure> {
-    // The search comes later, because only all lines show where a log was cut.
-    let all_lines = LogQuery { grep: String::new(), max_past_lines: MAX_LINES, ..query.clone() };
+    let all_lines = LogQuery { max_past_lines: MAX_LINES, ..query.clone() };
     let reader = SummaryReader(subject.config().ssh.clone());
     let mut collector = Collector::new(Arc::new(reader), all_lines);
     let mut members =
