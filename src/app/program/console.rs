@@ -349,6 +349,11 @@ impl Console {
         Self { printer: Some(printer), ..self }
     }
 
+    /// Returns true for the console of `auto --watch`, which never blocks.
+    pub(crate) fn is_of_service(self) -> bool {
+        self.printer.is_some()
+    }
+
     /// Resolves when the reader of non-blocking output has closed it.
     pub async fn closed(self) {
         match self.printer {

@@ -5,6 +5,8 @@ use std::fmt;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
@@ -49,15 +51,28 @@ pub fn start_file(
     global: &Global,
     flags: LogFlags,
     console: Console,
-) -> Result<Console, Failure> {
+) -> Result<LogFile, Failure> {
     let path = path.to_owned();
     let open = move || OpenOptions::new().create(true).append(true).open(&path);
     // A full or read-only disk must not stop a service.
+    let failure = Arc::new(WriteFailure::default());
     if let Err(error) = open() {
-        console.warn(&format!("cannot write the log file: {error}. Trying again for each line"));
+        failure.record(&error);
+        failure.report(console);
     }
 
-    let printer = Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?;
+    let failure_of_lines = Arc::clone(&failure);
+    let printer = Printer::start(move |_, text| {
+        let written = open().and_then(|mut file| file.write_all(text.as_bytes()));
+        if let Err(error) = &written {
+            failure_of_lines.record(error);
+            // Other commands warn when they end, because the interface may be using the terminal.
+            if console.is_of_service() {
+                failure_of_lines.report(console);
+            }
+        }
+        written
+    })?;
     let file_console = console.with_printer(printer);
     let format = if global.output.is_some() { console.format } else { OutputFormat::Text };
     start_to(
@@ -65,7 +80,43 @@ pub fn start_file(
         global.verbose,
         Lines { format, journal: None, flags: Some(flags) },
     );
-    Ok(file_console)
+    Ok(LogFile { file_console, console, failure })
+}
+
+pub struct LogFile {
+    file_console: Console,
+    console: Console,
+    failure: Arc<WriteFailure>,
+}
+
+impl LogFile {
+    /// Waits briefly until everything is written, and warns if lines were lost.
+    pub fn drain(&self) {
+        self.file_console.drain();
+        self.failure.report(self.console);
+    }
+}
+
+/// The first error in writing the log file. A full disk fails for every line, but gets one warning.
+#[derive(Default)]
+struct WriteFailure {
+    cause: OnceLock<String>,
+    is_reported: AtomicBool,
+}
+
+impl WriteFailure {
+    fn record(&self, error: &io::Error) {
+        self.cause.get_or_init(|| error.to_string());
+    }
+
+    fn report(&self, console: Console) {
+        if let Some(cause) = self.cause.get()
+            && !self.is_reported.swap(true, Ordering::Relaxed)
+        {
+            console
+                .warn(&format!("cannot write the log file: {cause}. Trying again for each line"));
+        }
+    }
 }
 
 /// Starts the log without the HTTP libraries, which could log headers with the token.

@@ -279,6 +279,20 @@ fn a_log_file_that_cannot_be_written_does_not_stop_the_service() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_log_file_on_a_full_disk_gets_one_warning_and_the_service_goes_on() {
+    let api = Api::new(1, 0.15);
+    let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", "/dev/full"]);
+    let warning = service.log.recv_timeout(PATIENCE).unwrap();
+    assert!(warning.contains("cannot write the log file: No space left on device"), "{warning}");
+
+    service.wait_for_document(|_| true);
+    service.signal(Signal::TERM);
+    assert_eq!(service.child.wait().unwrap().code(), Some(0));
+    assert_eq!(service.log.iter().collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
 fn a_misconfigured_cluster_does_not_hold_up_the_others() {
     let api = Api::new(1, 0.9);
     let config = format!("{}{}", cluster("other", "other"), cluster("web", "web"));
