@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::Path;
 
 use super::client::{host_key_options, print_configuration};
 use super::{Ssh, SshError};
@@ -25,7 +26,23 @@ const NOT_OF_ROUTE: [&str; 12] = [
 ];
 
 /// `ssh -G` prints these paths without the quotes that they may need.
-const PATHS: [&str; 4] = ["identityfile", "certificatefile", "identityagent", "controlpath"];
+const PATHS: [&str; 9] = [
+    "identityfile",
+    "certificatefile",
+    "identityagent",
+    "forwardagent",
+    "controlpath",
+    "revokedhostkeys",
+    "pkcs11provider",
+    "securitykeyprovider",
+    "xauthlocation",
+];
+
+/// Settings with several paths, which `ssh -G` prints on one line and without quotes.
+const PATH_LISTS: [&str; 2] = ["userknownhostsfile", "globalknownhostsfile"];
+
+/// The beginnings of words that start a path, and so don't continue the previous one.
+const PATH_STARTS: [&str; 6] = ["/", "~", "./", "../", "%d", "${"];
 
 /// The most jump hosts that are followed, in case the user's configuration has an endless chain.
 const MAX_JUMP_HOSTS: usize = 100;
@@ -106,7 +123,12 @@ impl Routes {
                 let host = values(defaults, "hostname").next().unwrap_or("%n");
                 Ok(value.replace("%n", host))
             }
-            _ if PATHS.contains(&key) && value.contains(' ') => Ok(format!("\"{value}\"")),
+            _ if PATHS.contains(&key) => Ok(quote_path(value)),
+            _ if PATH_LISTS.contains(&key) => {
+                let paths: Vec<String> =
+                    split_paths(value).iter().map(|it| quote_path(it)).collect();
+                Ok(paths.join(" "))
+            }
             _ => Ok(value.to_owned()),
         }
     }
@@ -153,4 +175,61 @@ impl Routes {
 /// Returns the values of a setting in the output of `ssh -G`.
 fn values<'a>(configuration: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     configuration.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
+}
+
+fn quote_path(path: &str) -> String {
+    if !path.contains([' ', '\t', '\'', '"']) {
+        return path.to_owned();
+    }
+    format!("\"{}\"", path.replace('"', "\\\""))
+}
+
+/// Splits a list in which a space can separate two paths, or be a part of one.
+fn split_paths(list: &str) -> Vec<String> {
+    let mut paths: Vec<String> = Vec::new();
+    for word in list.split(' ') {
+        match paths.last_mut() {
+            Some(path) if continues_path(path, word) => *path = format!("{path} {word}"),
+            _ => paths.push(word.to_owned()),
+        }
+    }
+    paths
+}
+
+/// Decides by the files that exist. A file of known hosts may not exist yet, so the form counts too.
+fn continues_path(path: &str, word: &str) -> bool {
+    if Path::new(&format!("{path} {word}")).exists() {
+        return true;
+    }
+    let starts_path = |text: &str| PATH_STARTS.iter().any(|start| text.starts_with(start));
+    let is_complete = Path::new(path).metadata().is_ok_and(|found| !found.is_dir());
+    starts_path(path) && !starts_path(word) && !is_complete
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_list_of_paths_is_split_where_it_was_joined() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["known", "known hosts"] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let existing = |name: &str| format!("{}/{name}", folder.path().display());
+
+        for paths in [
+            &["/missing/My  Own Files/known hosts"][..],
+            &["/missing/a", "/missing/b"],
+            &["/missing/a b", "~/c d", "./e"],
+            &["first", "second"],
+            &["/dev/null", "second"],
+            &[&existing("known"), "second"],
+            &[&existing("known hosts"), "second"],
+        ] {
+            assert_eq!(split_paths(&paths.join(" ")), paths);
+        }
+    }
 }

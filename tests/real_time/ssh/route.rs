@@ -45,6 +45,19 @@ fn the_file_alone_takes_the_same_route_as_dropscale() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn two_files_of_known_hosts_stay_two_whatever_their_names_are() {
+    let fleet = Fleet::start(0);
+    let [first, second] = ["known hosts", "the team's hosts"].map(|name| fleet.path(name));
+    let setting = format!("\"{}\" \"{}\"", first.display(), second.display());
+    fleet.configure("base", &format!("UserKnownHostsFile {setting}"));
+
+    let (code, file, _) = fleet.run(&["hosts", "--format", "ssh-config"]);
+    assert_eq!(code, 0);
+    assert!(file.contains(&format!("    userknownhostsfile {setting}\n")), "{file}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn an_agent_with_many_keys_gets_advice_that_works() {
     let fleet = Fleet::start(0);
     let socket = fleet.path("agent");
