@@ -5,18 +5,48 @@ use std::collections::BTreeMap;
 
 use crate::util::input::unify_line_ends;
 
+/// How much text all references of a file may add. Lines that each double a variable would otherwise
+/// use up the memory.
+const MAX_ADDED_MIB: usize = 4;
+
+/// The variables that the lines so far have set.
+#[derive(Default)]
+struct Variables {
+    values: BTreeMap<String, String>,
+    /// How much text the references have added.
+    added_bytes: usize,
+}
+
+impl Variables {
+    /// Returns the text that replaces a reference.
+    fn look_up(&mut self, name: &str) -> Result<&str, String> {
+        let Some(value) = self.values.get(name) else {
+            return Err(format!(
+                "refers to ${{{name}}}, which no line before sets. Write its value instead"
+            ));
+        };
+        if self.added_bytes + value.len() > MAX_ADDED_MIB << 20 {
+            return Err(format!(
+                "refers to ${{{name}}}, but references may only add {MAX_ADDED_MIB} MiB to a file"
+            ));
+        }
+        self.added_bytes += value.len();
+        Ok(value)
+    }
+}
+
 /// Reads the variables of an `.env` file. `is_used` tells which ones matter: mistakes in the others
 /// are ignored.
 pub fn parse_env_file(
     text: &str,
     is_used: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, String>, String> {
-    let mut variables = BTreeMap::new();
+    let mut variables = Variables::default();
     for (number, line) in (1..).zip(unify_line_ends(text).lines()) {
         let Some((name, value)) = split_assignment(line) else { continue };
-        match parse_value(value, &variables) {
+        match parse_value(value, &mut variables) {
             Ok(value) => {
-                variables.insert(name.to_owned(), value);
+                variables.values.insert(name.to_owned(), value);
             }
             Err(mistake) if is_used(name) => {
                 return Err(format!("line {number}: {name} {mistake}"));
@@ -24,7 +54,7 @@ pub fn parse_env_file(
             Err(_) => {}
         }
     }
-    Ok(variables)
+    Ok(variables.values)
 }
 
 const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
@@ -44,7 +74,7 @@ pub fn unquote(value: &str) -> &str {
     QUOTES.into_iter().find_map(inside).unwrap_or(value)
 }
 
-fn parse_value(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
+fn parse_value(value: &str, variables: &mut Variables) -> Result<String, String> {
     let Some((open, close)) = QUOTES.into_iter().find(|(open, _)| value.starts_with(*open)) else {
         return expand(strip_comment(value).trim(), variables);
     };
@@ -67,7 +97,7 @@ fn strip_comment(value: &str) -> &str {
 }
 
 /// Replaces `$NAME` and `${NAME}` by the values of earlier lines.
-fn expand(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
+fn expand(value: &str, variables: &mut Variables) -> Result<String, String> {
     let mut expanded = String::new();
     let mut rest = value;
     while let Some((before, reference)) = rest.split_once('$') {
@@ -75,12 +105,8 @@ fn expand(value: &str, variables: &BTreeMap<String, String>) -> Result<String, S
         expanded.push_str(before);
         if name.is_empty() {
             expanded.push('$');
-        } else if let Some(replacement) = variables.get(name) {
-            expanded.push_str(replacement);
         } else {
-            return Err(format!(
-                "refers to ${{{name}}}, which no line before sets. Write its value instead"
-            ));
+            expanded.push_str(variables.look_up(name)?);
         }
         rest = after;
     }
@@ -145,6 +171,21 @@ mod tests {
                 parse_env_file(&text, |name| name == "C").map(|variables| variables.len()),
                 Ok(1)
             );
+        }
+    }
+
+    #[test]
+    fn references_cannot_use_up_the_memory() {
+        let doubled = format!("A=x\n{}TAG=web\n", "A=$A$A\n".repeat(99));
+        let error = parse_env_file(&doubled, |_| true).unwrap_err();
+        assert_eq!(error, "line 23: A refers to ${A}, but references may only add 4 MiB to a file");
+
+        let lines: Vec<String> = (0..999).map(|number| format!("B{number}=$A\n")).collect();
+        let copied = format!("A={}\n{}TAG=web\n", "x".repeat(50_000), lines.concat());
+        for text in [doubled, copied] {
+            let variables = parse_env_file(&text, |name| name == "TAG").unwrap();
+            let bytes: usize = variables.values().map(String::len).sum();
+            assert!(variables["TAG"] == "web" && bytes <= text.len() + (MAX_ADDED_MIB << 20));
         }
     }
 
