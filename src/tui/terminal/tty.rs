@@ -40,6 +40,9 @@ const LEAVE: &[u8] = b"\x1b[?2026l\x1b[0m\x1b[H\x1b[J\x1b[?2004l\x1b[?25h\x1b[?1
 /// The size of terminals that do not report it, such as serial lines.
 const UNKNOWN_SIZE: Size = Size::new(80, 24);
 
+/// The most that is drawn. Each cell takes memory, and a terminal can report 65,535 rows and columns.
+const MAX_SIZE: Size = Size::new(2000, 500);
+
 /// The terminal on standard input and output.
 pub struct Tty {
     original: Termios,
@@ -218,7 +221,26 @@ impl TerminalOutput for Tty {
 
     fn size(&self) -> io::Result<Size> {
         let size = tcgetwinsize(stdout())?;
-        let known = size.ws_col > 0 && size.ws_row > 0;
-        Ok(if known { Size::new(size.ws_col, size.ws_row) } else { UNKNOWN_SIZE })
+        Ok(usable_size(size.ws_col, size.ws_row))
+    }
+}
+
+fn usable_size(columns: u16, rows: u16) -> Size {
+    if columns == 0 || rows == 0 {
+        return UNKNOWN_SIZE;
+    }
+    Size::new(columns.min(MAX_SIZE.width), rows.min(MAX_SIZE.height))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_or_impossible_size_is_replaced() {
+        assert_eq!(usable_size(0, 50), UNKNOWN_SIZE);
+        assert_eq!(usable_size(1280, 360), Size::new(1280, 360));
+        assert_eq!(usable_size(u16::MAX, 24), Size::new(2000, 24));
+        assert_eq!(usable_size(u16::MAX, u16::MAX), Size::new(2000, 500));
     }
 }
