@@ -66,8 +66,8 @@ pub trait View {
         false
     }
 
-    /// Edits the text field.
-    fn edit(&mut self, _request: InputRequest, _context: &Context) -> Vec<Effect> {
+    /// Edits the text field. A paste has a request for each character.
+    fn edit(&mut self, _requests: &[InputRequest], _context: &Context) -> Vec<Effect> {
         Vec::new()
     }
 

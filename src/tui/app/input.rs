@@ -23,9 +23,8 @@ impl App {
             // Another program may have left the mouse on.
             Event::Mouse(mouse) if self.shared.options.mouse => self.handle_mouse(*mouse),
             Event::Paste(text) => {
-                for character in clean(text).chars() {
-                    self.edit(InputRequest::InsertChar(character));
-                }
+                let requests: Vec<_> = clean(text).chars().map(InputRequest::InsertChar).collect();
+                self.edit(&requests);
             }
             _ => {}
         }
@@ -87,7 +86,7 @@ impl App {
         } else if context == KeyContext::Text
             && let Some(request) = edit_request(key)
         {
-            self.edit(request);
+            self.edit(&[request]);
         } else if is_after_escape(key) {
             self.handle_key(&KeyCode::Esc.into());
             self.handle_key(&KeyEvent::new(key.code, key.modifiers - KeyModifiers::ALT));
@@ -103,10 +102,10 @@ impl App {
         }
     }
 
-    fn edit(&mut self, request: InputRequest) {
+    fn edit(&mut self, requests: &[InputRequest]) {
         let (view, context) = self.front();
         if view.key_context() == KeyContext::Text {
-            let effects = view.edit(request, &context);
+            let effects = view.edit(requests, &context);
             self.apply(effects);
         }
     }

@@ -9,7 +9,12 @@ use ratatui::widgets::{Clear, Paragraph};
 use tui_input::{Input, InputRequest};
 
 use crate::config::keymap::{KeyAction, KeyContext};
+use crate::model::findings::Level;
 use crate::tui::view::{Context, Effect, Hint, View};
+use crate::util::text::group_digits;
+
+/// The most characters in a text field. Nobody types more, but a clipboard can hold a whole log.
+const MAX_FIELD_CHARS: usize = 1000;
 
 /// The text field in the last row.
 pub struct Filter {
@@ -43,9 +48,10 @@ impl View for Filter {
         })
     }
 
-    fn edit(&mut self, request: InputRequest, _context: &Context) -> Vec<Effect> {
-        self.input.handle(request);
-        vec![Effect::SetFilter(self.input.value().to_owned())]
+    fn edit(&mut self, requests: &[InputRequest], _context: &Context) -> Vec<Effect> {
+        let mut effects = edit_field(&mut self.input, requests);
+        effects.push(Effect::SetFilter(self.input.value().to_owned()));
+        effects
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
@@ -55,6 +61,19 @@ impl View for Filter {
         frame.render_widget(help, row);
         draw_input(frame, row, " Filter: ", &self.input);
     }
+}
+
+/// Edits a text field until it is full. Returns a warning if characters were left out.
+pub fn edit_field(input: &mut Input, requests: &[InputRequest]) -> Vec<Effect> {
+    for request in requests {
+        let is_full = input.value().chars().count() >= MAX_FIELD_CHARS;
+        if is_full && matches!(request, InputRequest::InsertChar(_)) {
+            let text = format!("Kept only {} characters", group_digits(MAX_FIELD_CHARS));
+            return vec![Effect::Toast(Level::Warning, text)];
+        }
+        input.handle(*request);
+    }
+    Vec::new()
 }
 
 /// Draws a text field with its label and the cursor.

@@ -10,7 +10,7 @@ use ratatui::text::Line;
 use ratatui::widgets::Padding;
 use tui_input::{Input, InputRequest};
 
-use super::filter::draw_input;
+use super::filter::{draw_input, edit_field};
 use super::{Confirm, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::Change;
@@ -155,14 +155,15 @@ impl View for LimitsDialog {
         Some(Vec::new())
     }
 
-    fn edit(&mut self, request: InputRequest, _context: &Context) -> Vec<Effect> {
+    fn edit(&mut self, requests: &[InputRequest], _context: &Context) -> Vec<Effect> {
         self.error = None;
         let field = &mut self.fields[self.selected];
-        if std::mem::take(&mut self.is_replaced) && matches!(request, InputRequest::InsertChar(_)) {
+        if std::mem::take(&mut self.is_replaced)
+            && matches!(requests, [InputRequest::InsertChar(_), ..])
+        {
             field.reset();
         }
-        field.handle(request);
-        Vec::new()
+        edit_field(field, requests)
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {

@@ -6,7 +6,7 @@ use ratatui::text::{Line, Span};
 use tui_input::{Input, InputRequest};
 use unicode_width::UnicodeWidthStr;
 
-use super::filter::draw_input;
+use super::filter::{draw_input, edit_field};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scrolled_text};
@@ -264,15 +264,18 @@ impl View for List {
         }
     }
 
-    fn edit(&mut self, request: InputRequest, context: &Context) -> Vec<Effect> {
-        if let Some(input) = &mut self.input {
-            input.handle(request);
-            if let Some(parse) = self.parser {
-                self.typed = parse(input.value(), context);
-            }
-        }
+    fn edit(&mut self, requests: &[InputRequest], context: &Context) -> Vec<Effect> {
         self.selection = RowSelection::default();
-        Vec::new()
+        let Some(input) = &mut self.input else { return Vec::new() };
+
+        let previous = input.value().to_owned();
+        let effects = edit_field(input, requests);
+        if let Some(parse) = self.parser
+            && input.value() != previous
+        {
+            self.typed = parse(input.value(), context);
+        }
+        effects
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {

@@ -166,8 +166,8 @@ impl View for SnapshotList {
         self.list.key_context()
     }
 
-    fn edit(&mut self, request: InputRequest, context: &Context) -> Vec<Effect> {
-        self.list.edit(request, context)
+    fn edit(&mut self, requests: &[InputRequest], context: &Context) -> Vec<Effect> {
+        self.list.edit(requests, context)
     }
 
     fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {

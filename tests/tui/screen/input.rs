@@ -50,6 +50,25 @@ fn pasted_text_is_never_a_key() {
 }
 
 #[test]
+fn a_text_field_takes_a_thousand_characters_and_says_when_it_leaves_one_out() {
+    const WARNING: &str = "Kept only 1,000 characters";
+    for field in ["/", ":"] {
+        let mut screen = Screen::new(Fixture::new(3));
+        screen.keys(field);
+        screen.app.handle_input(&Event::Paste(format!("{}end", "ä".repeat(997))));
+        screen.draw();
+        screen.expect_absent(WARNING);
+
+        screen.keys("x");
+        screen.expect(WARNING);
+        screen.expect_absent("endx");
+        screen.press(KeyCode::Backspace);
+        screen.keys("y");
+        screen.expect("äeny");
+    }
+}
+
+#[test]
 fn commands_are_found_by_their_words_and_do_what_their_keys_do() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(":add dro");
