@@ -67,8 +67,18 @@ impl AnswerFilter {
         if bytes.is_empty() {
             self.time_out(expectation, &mut pieces);
         }
-        for &byte in bytes {
-            self.push(byte, &mut pieces);
+
+        let mut rest = bytes;
+        while let [byte, after @ ..] = rest {
+            if self.held.is_empty() && *byte != ESCAPE {
+                // A paste can have megabytes, so text is passed on in one piece.
+                let length = rest.iter().position(|it| *it == ESCAPE).unwrap_or(rest.len());
+                pass_on(&rest[..length], &mut pieces);
+                rest = &rest[length..];
+            } else {
+                self.push(*byte, &mut pieces);
+                rest = after;
+            }
             self.waited = Duration::ZERO;
         }
         pieces

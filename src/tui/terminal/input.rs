@@ -19,6 +19,14 @@ const MOUSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const CSI: &[u8] = b"\x1b[";
 
+const PASTE_START: &[u8] = b"\x1b[200~";
+const PASTE_END: &[u8] = b"\x1b[201~";
+
+/// How much of a paste is kept. It is more than a text field takes, so that the field reports the cut.
+const MAX_PASTE_BYTES: usize = 16 * 1024;
+
+const CTRL_C: u8 = 0x03;
+
 /// Keys that some terminals send in another form.
 const OTHER_FORMS: [(&[u8], KeyCode); 3] =
     [(b"\x08", KeyCode::Backspace), (b"\x1bOw", KeyCode::End), (b"\x1bOM", KeyCode::Enter)];
@@ -84,6 +92,13 @@ impl InputParser {
     }
 
     fn time_out(&mut self) -> Option<Event> {
+        // The end of a paste can get lost. Only the pause shows that Ctrl-C was pressed and not
+        // pasted, in which case quitting would leave the rest of the text to the shell.
+        if self.pending.starts_with(PASTE_START) && self.pending.ends_with(&[CTRL_C]) {
+            self.pending.clear();
+            return self.push(CTRL_C);
+        }
+
         if self.pending == CSI && !self.is_overdue {
             // This may be the start of a mouse report, which gets a second timeout.
             self.is_overdue = true;
@@ -100,6 +115,13 @@ impl InputParser {
 
     /// Returns the event that this byte completes. Unknown sequences are dropped.
     fn push(&mut self, byte: u8) -> Option<Event> {
+        if self.pending.starts_with(PASTE_START) {
+            return self.push_pasted(byte);
+        }
+        if byte == CTRL_C && !self.is_ambiguous() {
+            // No sequence contains this byte, so the pending one will never end.
+            self.pending.clear();
+        }
         if byte == ESCAPE && self.is_ambiguous() {
             // A new sequence starts, so the pending bytes were a key.
             let key = self.flush();
@@ -124,6 +146,19 @@ impl InputParser {
         };
         self.pending.clear();
         event
+    }
+
+    /// Returns the paste that this byte completes. A long one keeps its start, and room for its end mark.
+    fn push_pasted(&mut self, byte: u8) -> Option<Event> {
+        if self.pending.len() == MAX_PASTE_BYTES {
+            self.pending.remove(MAX_PASTE_BYTES - PASTE_END.len());
+        }
+        self.pending.push(byte);
+
+        let text = self.pending.strip_suffix(PASTE_END)?.strip_prefix(PASTE_START)?;
+        let paste = Event::Paste(String::from_utf8_lossy(text).into_owned());
+        self.pending.clear();
+        Some(paste)
     }
 
     /// Returns true if the last bytes are either a key or the start of a sequence.
@@ -199,6 +234,28 @@ mod tests {
         assert_eq!(
             parse("\x1b[200~u\x1b\x1by\x1b[201~\x1b[99~q"),
             [r#"Paste("u\u{1b}\u{1b}y")"#, "q"]
+        );
+    }
+
+    #[test]
+    fn a_long_paste_keeps_its_start_and_presses_no_keys() {
+        let room = MAX_PASTE_BYTES - PASTE_START.len() - PASTE_END.len();
+        for length in (room - 1..room + 8).chain([100_000]) {
+            let text: String = "0123456".chars().cycle().take(length).collect();
+            let paste = format!("Paste({:?})", &text[..length.min(room)]);
+            assert_eq!(parse(&format!("\x1b[200~{text}\x1b[201~q")), [&paste, "q"]);
+        }
+    }
+
+    #[test]
+    fn ctrl_c_ends_what_never_ends_unless_it_is_pasted() {
+        let long = format!("\x1b[200~{}", "y".repeat(2 * MAX_PASTE_BYTES));
+        for start in ["\x1b[200~", "\x1b[200~uy\x1b[20", &long, "\x1b[12"] {
+            assert_eq!(parse_reads(&[start, "", "\x03", "", "q"]), ["ctrl-c", "q"]);
+        }
+        assert_eq!(
+            parse_reads(&["\x1b[200~a\x03", "b", "", "c\x03\x1b[201~", ""]),
+            [r#"Paste("a\u{3}bc\u{3}")"#]
         );
     }
 

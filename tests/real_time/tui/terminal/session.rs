@@ -42,6 +42,19 @@ fn ctrl_c_restores_the_terminal() {
 }
 
 #[test]
+fn a_pasted_log_is_cut_and_ctrl_c_works_even_if_a_paste_never_ends() {
+    let log = "GET /cart 200\r".repeat(10_000);
+    for field in ["/", ":"] {
+        let (mut pty, _journal) = start(Role::Calm);
+        pty.keys(&format!("{field}\x1b[200~{log}\x1b[201~"));
+        pty.expect("Kept only 1,000 characters");
+        pty.keys(&format!("\x1b[200~{log}\x03"));
+        assert_eq!(pty.wait_for_end(), 0);
+        pty.assert_restored();
+    }
+}
+
+#[test]
 fn keys_that_tmux_sends_together_with_escape_all_count() {
     let (mut pty, _journal) = start(Role::Calm);
     pty.keys("/web00x\x08\r");
