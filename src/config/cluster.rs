@@ -30,7 +30,7 @@ const AS_BASE: &str = "same as the base droplet";
 pub static CLUSTER: Section = Section {
     name: "",
     in_cluster: true,
-    doc: "One table for each cluster. Replace `NAME` with any name.",
+    doc: "One table for each cluster. Replace `NAME` with a name of letters, digits, `_`, `-` and `:`.",
 };
 pub static CLONE: Section = Section {
     name: "clone",
