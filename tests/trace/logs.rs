@@ -3,8 +3,10 @@
 use dropscale::trace::TraceOptions;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use proptest::prelude::*;
 
 use super::{rates, read, read_with, refusal, seconds};
+use crate::sample::small_or_full;
 
 #[test]
 fn requests_in_an_access_log_are_counted() {
@@ -264,4 +266,29 @@ fn a_report_in_json_is_no_access_log() {
     assert_eq!(rates(&read(lists).unwrap()), [2.0, 3.0]);
 
     assert!(refusal(r#"{"data":{"result":[]}}"#).starts_with("the JSON has no rows"));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(small_or_full(12, 256)))]
+
+    #[test]
+    fn zero_bytes_between_the_lines_of_a_log_change_nothing(
+        holes in prop::collection::vec(prop_oneof![0..3_usize, 0..2_000_000_usize], 3),
+        line in prop::sample::select(&[
+            "a - - [02/Mar/2026:10:0#:07 +0000] \"GET / HTTP/1.1\" 200 5\n",
+            "{\"time\":\"2026-03-02T10:0#:07Z\",\"request\":\"GET /\",\"status\":200}\n",
+        ]),
+    ) {
+        let lines = ["1", "2", "4"].map(|minute| line.replace('#', minute));
+        let with_holes = holes.iter().zip(&lines).map(|(length, line)| "\0".repeat(*length) + line);
+        let trace = read(&with_holes.collect::<String>());
+        prop_assert_eq!(trace, Ok(read(&lines.concat()).unwrap()));
+    }
+}
+
+#[test]
+fn zero_bytes_end_a_line_but_make_no_text_of_other_files() {
+    let line = "a - - [02/Mar/2026:10:00:07 +0000] \"GET / HTTP/1.1\" 200 5\n";
+    assert_eq!(read(&format!("{line}a - - [02/M\0\0\0{line}")), read(&line.repeat(2)));
+    assert!(refusal("PK\x03\x04\x14\0\0\0").starts_with("this is not a text file"));
 }

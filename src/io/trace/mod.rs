@@ -19,6 +19,7 @@ mod table;
 mod time;
 mod title;
 mod totals;
+mod zeros;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -87,7 +88,7 @@ pub(crate) fn read_with_source(
     input: impl Read,
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
-    let text = decode(input)?.with_line_feeds();
+    let text = decode(zeros::skip_zeros(input)?)?.with_line_feeds();
     let head = &text.head;
     match AccessLog::find(head) {
         Some(log) if log.is_unmistakable() => log.read(text.reader, options),
