@@ -68,6 +68,42 @@ fn subrequests_belong_to_one_request_unless_the_rows_are_groups() {
 }
 
 #[test]
+fn a_number_that_is_zero_for_a_request_does_not_count_requests() {
+    let json = r#"{"AISecurityTokenCount":#,"ClientRequestMethod":"GET","ClientRequestURI":"/cart","EdgeResponseStatus":200,"EdgeStartTimestamp":"@"}"#;
+    let titles = "EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI,AnyNewCount";
+    for (titles, row) in [("", json), (titles, "@,GET,/cart,#")] {
+        for tokens in [["0", "0", "0"], ["812", "0", "95"]] {
+            let text = seconds(titles, |_| tokens.map(|it| row.replace('#', it)).join("\n"));
+            assert_eq!(rates(&read(text.trim_start()).unwrap()), [3.0; 2], "{row}");
+        }
+    }
+
+    let request = r#"{"time":@,"method":"GET","path":"/","status":200,"token_count":0}"#;
+    let log = seconds("", |_| format!("{request}\nnot a request\n{request}"));
+    assert_eq!(rates(&read(log.trim_start()).unwrap()), [2.0; 2]);
+}
+
+#[test]
+fn a_report_can_count_zero_requests() {
+    for title in ["RequestCount", "http_requests", "value"] {
+        let titles = format!("time,method,path,status,{title}");
+        let text = seconds(&titles, |_| "@,GET,/,500,0\n@,GET,/,200,20".into());
+        assert_eq!(rates(&read(&text).unwrap()), [20.0; 120], "{title}");
+    }
+
+    // These reports only have rows for the paths that were requested.
+    for (titles, cells) in [("RequestCount", ["0", "20"]), ("ok_count,bad_count", ["0,5", "15,0"])]
+    {
+        let text = seconds(&format!("time,method,path,{titles}"), |second| {
+            let path = second * second % 17;
+            format!("@,GET,/{path},{}\n@,PUT,/{path},{}", cells[0], cells[1])
+        });
+        let trace = read(&text);
+        assert!(!trace.is_ok_and(|it| it.samples.len() == 2), "{titles}: the rows were counted");
+    }
+}
+
+#[test]
 fn a_unit_makes_numbers_at_irregular_times_rates() {
     let rows = [0, 30, 40, 95, 101, 160, 230, 241].map(|second| {
         let at = 1_772_445_600 + second;

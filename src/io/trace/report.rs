@@ -5,9 +5,10 @@ use std::io::Read;
 
 use serde_json::{Deserializer, Value};
 
+use super::MAX_MIB;
 use super::number::is_number;
 use super::options::TraceError;
-use super::request_table::counts_requests;
+use super::request_table::is_count_of_requests;
 use super::time::is_time;
 
 /// The size limit for JSON, which needs twenty times as much memory when it is parsed.
@@ -50,9 +51,9 @@ pub fn is_one_request(line: &str) -> bool {
     const SERIAL_NUMBER: &str = "RequestCount";
 
     let Ok(Value::Object(fields)) = serde_json::from_str(line) else { return false };
-    !fields.iter().any(|(name, value)| {
-        name != SERIAL_NUMBER && is_number(&text(value)) && counts_requests(name)
-    })
+    !fields
+        .iter()
+        .any(|(name, value)| name != SERIAL_NUMBER && is_count_of_requests(name, &text(value)))
 }
 
 /// Returns the rows in any number of documents, with the titles of the first row.

@@ -72,8 +72,9 @@ impl RequestTable {
             return Ok(None);
         }
         let others = table.all_columns().filter(|column| !time.contains(column));
-        let columns: Vec<(usize, ColumnHint)> =
+        let mut columns: Vec<(usize, ColumnHint)> =
             others.map(|column| (column, hint_of(table, column))).collect();
+        doubt_counts_of_zero(table, &mut columns);
         let those = |kind: ColumnHint| -> Vec<usize> {
             columns.iter().filter(|(_, other)| *other == kind).map(|(column, _)| *column).collect()
         };
@@ -119,6 +120,37 @@ impl RequestTable {
     pub fn into_trace(self, options: &TraceOptions) -> Result<Trace, TraceError> {
         self.counts.into_trace(self.clock.trace_zone(options))
     }
+}
+
+/// A row that describes a request does not count 0 requests, so such numbers count something else, such
+/// as tokens. A report can have a row for each series at each time, which its regular times then reveal.
+fn doubt_counts_of_zero(table: &TraceTable, columns: &mut [(usize, ColumnHint)]) {
+    let has_details = columns.iter().any(|(_, hint)| *hint == ColumnHint::Detail);
+    let counts: Vec<&mut (usize, ColumnHint)> =
+        columns.iter_mut().filter(|(_, hint)| *hint == ColumnHint::Count).collect();
+    let counts_nothing =
+        |row: &TraceRow| counts.iter().all(|(column, _)| is_zero(row.cell(*column)));
+    if !has_details
+        || counts.iter().any(|(column, _)| surely_counts_requests(&table.title(*column)))
+        || !table.rows.iter().any(counts_nothing)
+    {
+        return;
+    }
+
+    for (column, hint) in counts {
+        let is_always_zero = table.column(*column).all(|(_, cell)| is_zero(cell));
+        *hint = if is_always_zero { ColumnHint::Nothing } else { ColumnHint::MaybeCount };
+    }
+}
+
+/// Returns true for a plain 0. With a unit, as in `0 req/s`, it is a rate of requests.
+fn is_zero(cell: &str) -> bool {
+    cell.parse() == Ok(0.0)
+}
+
+/// Returns true for titles such as `RequestCount` and `rps`, which a zero does not put in doubt.
+fn surely_counts_requests(title: &str) -> bool {
+    is_general(title) || matches!(Meaning::of(title), Meaning::Rate(_))
 }
 
 fn hint_of(table: &TraceTable, column: usize) -> ColumnHint {
@@ -179,8 +211,13 @@ fn rises_by_one(table: &TraceTable, column: usize) -> bool {
     numbers.len() > 1 && numbers.windows(2).all(|pair| pair[0].checked_add(1) == Some(pair[1]))
 }
 
+/// Returns true if a field shows that its record is not a single request.
+pub fn is_count_of_requests(name: &str, value: &str) -> bool {
+    is_number(value) && counts_requests(name) && (!is_zero(value) || surely_counts_requests(name))
+}
+
 /// Returns true for a title whose numbers stand for several requests.
-pub fn counts_requests(title: &str) -> bool {
+fn counts_requests(title: &str) -> bool {
     is_amount(title) && !mentions_any(title, PARTS) && !ends_with_any(title, ATTRIBUTES)
 }
 
