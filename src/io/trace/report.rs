@@ -1,6 +1,7 @@
 //! Converts other reports to CSV: JSON, as Prometheus, `CloudWatch` and databases write it, and the
 //! reports of `GoAccess`.
 
+use std::collections::BTreeMap;
 use std::io::Read;
 
 use serde_json::{Deserializer, Value};
@@ -150,9 +151,15 @@ impl JsonTable {
             self.titles = fields.iter().map(|(title, _)| (*title).to_owned()).collect();
             self.csv.write_record(&self.titles)?;
         }
-        let cell = |title: &String| {
-            fields.iter().find(|(other, _)| other == title).map_or("", |(_, cell)| cell)
-        };
+        // Every row gets all columns and the name of its series, so the table can far outgrow the JSON.
+        if self.csv.get_ref().len() > MAX_MIB << 20 {
+            return Err(TraceError::new(format!("as a table, it is larger than {MAX_MIB} MiB")));
+        }
+
+        // Of two fields with one title, the first one counts.
+        let cells: BTreeMap<&str, &str> =
+            fields.iter().rev().map(|(title, cell)| (*title, cell.as_str())).collect();
+        let cell = |title: &String| cells.get(title.as_str()).copied().unwrap_or_default();
         Ok(self.csv.write_record(self.titles.iter().map(cell))?)
     }
 }
