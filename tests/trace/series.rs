@@ -1,8 +1,11 @@
 //! Tables with several series: which are added up, and which are running totals.
 
 use dropscale::trace::{RequestUnit, TraceOptions};
+use jiff::Timestamp;
+use proptest::prelude::*;
 
 use super::{hours, per_second, rates, read, read_with, refusal, seconds};
+use crate::sample::small_or_full;
 
 #[test]
 fn only_series_of_one_kind_are_added_up() {
@@ -169,4 +172,108 @@ fn a_running_total_alone_is_refused_but_rising_traffic_is_not() {
     assert!(read(&rising("time,requests")).is_ok());
     assert!(read(&rising("time,total requests/s")).is_ok());
     assert!(read(&seconds("time,Total requests", |second| format!("@,{}", second % 50))).is_ok());
+}
+
+/// Returns a table with a row for each hour from 27 March 2026. `cells` gets the row's index, and `strftime`
+/// fills in its result.
+fn calendar(titles: &str, rows: i64, cells: impl Fn(i64) -> String) -> String {
+    let row = |index: i64| {
+        let at = Timestamp::from_second(1_774_569_600 + index * 3600).unwrap();
+        format!("{}\n", at.strftime(&cells(index)))
+    };
+    format!("{titles}\n{}", (0..rows).map(row).collect::<String>())
+}
+
+#[test]
+fn parts_of_the_time_and_flags_are_no_requests() {
+    for (titles, cells) in [
+        ("ds,y,hour,dayofweek,is_weekend", "%F %T,#,%-H,%w,?"),
+        ("ds,a,b,y,c,d,e", "%s,%Y,%-m,#,%-d,%-j,%u"),
+        ("ds,y,week,quarter,minute,promo", "%FT%T+09:00,#,%-V,!,%-M,?.0"),
+    ] {
+        let text = calendar(titles, 130, |index| {
+            let quarter = if index < 120 { "1" } else { "2" };
+            let flag = (index / 24 % 2).to_string();
+            let requests = (3600 * (1 + index % 3)).to_string();
+            cells.replace('#', &requests).replace('?', &flag).replace('!', quarter)
+        });
+        let trace = read(&text).unwrap_or_else(|error| panic!("{titles}: {error}"));
+        assert_eq!(
+            (trace.columns, &rates(&trace)[126..]),
+            (1, &[1.0, 2.0, 3.0, 1.0][..]),
+            "{titles}"
+        );
+    }
+
+    let sites = calendar("ds,site,y,weekday,month", 72, |_| {
+        "%F %T,a,1800,%u,%-m\n%F %T,b,1800,%u,%-m".to_owned()
+    });
+    assert_eq!(rates(&read(&sites).unwrap()), [1.0; 72]);
+}
+
+#[test]
+fn servers_are_added_up_even_if_they_resemble_a_calendar() {
+    let requests = |titles: &str, cells: fn(i64) -> String| -> f64 {
+        let text = calendar(titles, 24, |index| format!("%F %T,{}", cells(index)));
+        read(&text).unwrap().samples.iter().map(|sample| (sample.value * 3600.0).round()).sum()
+    };
+    let sums = [
+        requests("time,hour,is_weekend", |index| format!("{},7", 10 + index % 2)),
+        requests("time,web-1,web-2", |index| format!("10,{}", index % 2)),
+        requests("time,eu,us", |index| format!("{0},{0}", index % 2)),
+        requests("time,eu,us,asia", |_| "10,3,1".to_owned()),
+    ];
+    assert_eq!(sums.map(|sum| sum.to_string()), ["420", "252", "24", "336"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_column_that_was_left_out_counts_once_it_has_traffic() {
+    let row = |minute: i64| {
+        let at = Timestamp::from_second(1_767_225_600 + minute * 120).unwrap();
+        let standby = if minute < 23_000 { minute % 2 } else { 240 };
+        format!("{},120,{standby},{}\n", at.as_second(), at.strftime("%-m"))
+    };
+    let text = format!("time,main,standby,month\n{}", (0..23_001).map(row).collect::<String>());
+    assert_eq!(rates(&read(&text).unwrap())[22_999..], [1.0, 3.0]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(small_or_full(12, 256)))]
+
+    #[test]
+    fn columns_of_the_calendar_never_change_the_traffic(
+        servers in prop::collection::vec([2..900_u32, 2..900_u32], 30..60),
+        parts in prop::sample::subsequence(&["%Y", "%-d", "%-j", "%u", "%w", "%-H"], 1..4),
+    ) {
+        let table = |titles: &str, more: &str| {
+            calendar(titles, servers.len().try_into().unwrap(), |index| {
+                let [first, second] = servers[usize::try_from(index).unwrap()];
+                format!("%F %T,{first},{second}{more}")
+            })
+        };
+        let titles = format!("time,eu,us{}", ",x".repeat(parts.len()));
+        let with_calendar = table(&titles, &format!(",{}", parts.join(",")));
+        prop_assert_eq!(read(&with_calendar), read(&table("time,eu,us", "")));
+    }
+}
+
+#[test]
+fn the_dates_of_a_spreadsheet_are_read_beside_the_names_of_series() {
+    let plain = read("Date,Requests\n46386.75,21600\n46387,43200\n").unwrap();
+    assert_eq!(rates(&plain), [1.0, 2.0]);
+    for text in [
+        "Date,Site,Requests\n46386.75,shop,21600\n46387,shop,43200\n",
+        "Site,Date,Requests\na,46386.75,600\nb,46386.75,21000\na,46387,200\nb,46387,43000\n,,64800\n",
+        "Date;Site;Requests\n46386,75;shop;21600,0\n46387;shop;43200,0\n",
+        "Report,50000,7\nDate\tSite\tRequests\n46386.75\tshop\t21600\n46387\tshop\t43200\n",
+    ] {
+        assert_eq!(read(text).as_ref(), Ok(&plain), "{text}");
+    }
+
+    let by_site = "Date,Site,Requests\n46386,a,400\n46387,a,400\n46388,a,400\n\
+                   46386,b,86000\n46387,b,86000\n46388,b,86000\n";
+    assert_eq!(rates(&read(by_site).unwrap()), [1.0; 3]);
+    let no_dates = "Site,Requests,Users\nshop,45000,12\nblog,52000,9\n";
+    assert!(refusal(no_dates).starts_with("there are no rows with a date"));
 }

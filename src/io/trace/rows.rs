@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::number::{self, find_mark, is_missing};
 use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
 use super::request_table::RequestTable;
-use super::source::TraceSource;
+use super::source::{ColumnNames, TraceSource};
 use super::table::{Columns, Separators, TraceRow, TraceTable};
 use super::time::ClockFormat;
 use super::title::Meaning;
@@ -66,7 +66,7 @@ pub fn read(
 
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
-    let mut source = TraceSource::of_columns(&table, &format.columns, filter);
+    let names = ColumnNames::of(&table);
 
     // The rows that revealed the format come first, then the rest of the file.
     let mut points = Vec::new();
@@ -77,7 +77,9 @@ pub fn read(
     drop(head);
 
     for row in rest {
-        let point = format.read(&row?)?;
+        let row = row?;
+        format.check_calendar(&row);
+        let point = format.read(&row)?;
         points.extend(point);
         if points.len() > MAX_ROWS {
             return Err(TraceError::new("there are more than 5 million rows"));
@@ -85,6 +87,7 @@ pub fn read(
     }
 
     let samples = combine(points, format.clock.trace_zone(options))?;
+    let mut source = TraceSource::of_columns(&names, &format.columns, filter);
     source.missing_numbers = format.count_missing_numbers(&samples);
     Ok((to_trace(samples, &format, options)?, source))
 }
@@ -213,6 +216,13 @@ impl RowFormat {
             None => find_unit(columns.meaning, &numbers)?,
         };
         Ok(Self { columns, clock, mark, unit, deferred_error: None, incomplete_rows: Vec::new() })
+    }
+
+    /// Adds a column from this row on if it was left out by mistake, such as that of a standby server.
+    fn check_calendar(&mut self, row: &TraceRow) {
+        let Columns { time, values, calendar, .. } = &mut self.columns;
+        let servers = calendar.extract_if(.., |it| !it.fits(row, time));
+        values.extend(servers.map(|server| server.column));
     }
 
     /// Reads a row. Returns `None` if it has no value.

@@ -17,6 +17,8 @@ pub(crate) struct TraceSource {
     time: Vec<String>,
     /// The columns with the numbers of requests. Empty if each line is one request.
     values: Vec<String>,
+    /// The columns that only describe the time.
+    calendar: Vec<String>,
     droplets: Option<String>,
     filter: Option<RowFilter>,
     /// A column that may count requests, although each line was counted as one.
@@ -52,24 +54,26 @@ impl TraceSource {
         filter: Option<RowFilter>,
     ) -> Self {
         let titled = table.all_columns().filter(|column| !table.title(*column).is_empty());
+        let names = ColumnNames::of(table);
         Self {
             has_titles: titled.count() > 1,
-            time: names(table, &requests.time),
+            time: names.all(&requests.time),
             filter,
-            ignored_numbers: requests.ignored_numbers.map(|column| name(table, column)),
+            ignored_numbers: requests.ignored_numbers.map(|column| names.one(column)),
             ..Self::default()
         }
     }
 
     pub(super) fn of_columns(
-        table: &TraceTable,
+        names: &ColumnNames,
         columns: &Columns,
         filter: Option<RowFilter>,
     ) -> Self {
         Self {
-            time: names(table, &columns.time),
-            values: names(table, &columns.values),
-            droplets: columns.droplets.map(|column| name(table, column)),
+            time: names.all(&columns.time),
+            values: names.all(&columns.values),
+            calendar: columns.calendar.iter().map(|it| names.one(it.column)).collect(),
+            droplets: columns.droplets.map(|column| names.one(column)),
             filter,
             ..Self::default()
         }
@@ -113,17 +117,31 @@ impl fmt::Display for TraceSource {
         if !self.time.is_empty() {
             write!(f, ", with the time from {}", list(&self.time))?;
         }
+        if !self.calendar.is_empty() {
+            write!(f, ". Left out as flags or parts of the time: {}", list(&self.calendar))?;
+        }
         Ok(())
     }
 }
 
-fn names(table: &TraceTable, columns: &[usize]) -> Vec<String> {
-    columns.iter().map(|column| name(table, *column)).collect()
-}
+/// The titles of all columns, which outlast the first rows of a table.
+pub(super) struct ColumnNames(Vec<String>);
 
-fn name(table: &TraceTable, column: usize) -> String {
-    let title = table.title(column);
-    if title.is_empty() { format!("column {}", column + 1) } else { format!("{title:?}") }
+impl ColumnNames {
+    pub fn of(table: &TraceTable) -> Self {
+        Self(table.all_columns().map(|column| table.title(column)).collect())
+    }
+
+    fn all(&self, columns: &[usize]) -> Vec<String> {
+        columns.iter().map(|column| self.one(*column)).collect()
+    }
+
+    fn one(&self, column: usize) -> String {
+        match self.0.get(column) {
+            Some(title) if !title.is_empty() => format!("{title:?}"),
+            _ => format!("column {}", column + 1),
+        }
+    }
 }
 
 fn list(names: &[String]) -> String {

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use csv::{ReaderBuilder, StringRecord, Terminator, Trim};
 
+use super::calendar::CalendarColumn;
 use super::date::{is_date, is_midnight};
 use super::kinds::UnitOrigin;
 use super::number::{is_missing, is_number};
 use super::options::{RequestUnit, TraceError, TraceOptions};
-use super::time::{ClockFormat, is_time};
+use super::time::{ClockFormat, is_time, serial_day};
 use super::title::{Meaning, Measures, ends_with_any, is_general};
 use super::totals::RowKeys;
 
@@ -67,7 +68,9 @@ impl Separators {
         candidates
             .into_iter()
             .max_by_key(|candidate| {
-                (candidate.count_rows(head, is_data), candidate.count_rows(head, is_dated))
+                let kinds =
+                    [is_data, is_dated, |cells: &StringRecord| find_serial_day(cells).is_some()];
+                kinds.map(|is_kind| candidate.count_rows(head, is_kind))
             })
             .unwrap_or(Self::CSV)
     }
@@ -104,6 +107,27 @@ fn is_data(cells: &StringRecord) -> bool {
 
 fn is_dated(cells: &StringRecord) -> bool {
     cells.iter().any(is_time)
+}
+
+/// Returns the first of several numbers in a row that can be a spreadsheet's date.
+fn find_serial_day(cells: &StringRecord) -> Option<f64> {
+    // With the wrong separator, decimal commas split a row into numbers too.
+    let is_split = !cells.iter().any(|cell| cell.contains([';', '\t', '|']));
+    let has_numbers = cells.iter().filter(|cell| is_number(cell)).count() > 1;
+    if !is_split || !has_numbers || is_dated(cells) {
+        return None;
+    }
+    cells.iter().find_map(serial_day)
+}
+
+/// Returns true if the first row has data. Beside text, a spreadsheet's date looks like any number, so
+/// the next row has to continue it.
+fn starts_with_data(rows: &[TraceRow]) -> bool {
+    let day = |index: usize| find_serial_day(&rows.get(index)?.cells);
+    if is_data(&rows[0].cells) {
+        return true;
+    }
+    day(0).zip(day(1)).is_some_and(|(day, next_day)| (next_day - day).abs() <= 1.0)
 }
 
 fn has_time(row: &TraceRow) -> bool {
@@ -143,12 +167,14 @@ pub struct TraceTable<'a> {
     pub rows: &'a [TraceRow],
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Columns {
     /// The column with the time, or those with date and time of day. Empty if there is none.
     pub time: Vec<usize>,
     /// The columns with requests, one for each series.
     pub values: Vec<usize>,
+    /// The columns that are left out, although their titles could be those of servers.
+    pub calendar: Vec<CalendarColumn>,
     /// The column with the droplet count, if the file has requests per droplet.
     pub droplets: Option<usize>,
     /// The columns that say which series a row belongs to.
@@ -163,7 +189,8 @@ impl<'a> TraceTable<'a> {
         if rows.is_empty() {
             return Err(TraceError::new("the file is empty"));
         }
-        let Some(first_data) = rows.iter().position(|row| is_data(&row.cells)) else {
+        let Some(first_data) = (0..rows.len()).find(|index| starts_with_data(&rows[*index..]))
+        else {
             return Err(TraceError::new(
                 "there are no rows with a date and a number of requests. Write dates like \
                  2026-01-31 12:00",
@@ -236,11 +263,20 @@ impl<'a> TraceTable<'a> {
 
         // An exported chart has requests per droplet, and the number of droplets under "serving".
         let droplets = others.iter().copied().find(|column| self.title(*column) == "serving");
-        let values = self.value_columns(&others, &time, options)?;
+        let mut values = self.value_columns(&others, &time, options)?;
+        let mut calendar = Vec::new();
+        if values.len() > 1 && TitleRank::of(&self.title(values[0])) == Some(TitleRank::MaybeServer)
+        {
+            calendar = self.take_calendar(&mut values, &time);
+        }
+
+        // A flag such as `is_bot` can name a series, but a part of the time cannot.
+        let repeats_time =
+            |column: usize| calendar.iter().any(|it| it.column == column && !it.may_be_flag);
         let labels: Vec<usize> = others
             .into_iter()
             .filter(|column| !values.contains(column) && Some(*column) != droplets)
-            .filter(|column| self.has_names(*column, &time))
+            .filter(|column| !repeats_time(*column) && self.has_names(*column, &time))
             .collect();
 
         let meaning =
@@ -267,7 +303,7 @@ impl<'a> TraceTable<'a> {
         if !is_unit_certain {
             self.check_not_total(values[0], &labels)?;
         }
-        Ok(Columns { time, values, droplets, labels, meaning })
+        Ok(Columns { time, values, calendar, droplets, labels, meaning })
     }
 
     /// Returns the column with the time, and the one with the time of day if the first only has

@@ -38,6 +38,26 @@ pub fn is_time(cell: &str) -> bool {
     (is_date(cell) || is_unix_time()) && cell.parse::<Ipv4Addr>().is_err()
 }
 
+/// Returns the day that a cell names, if it is a date as spreadsheets count them.
+pub fn serial_day(cell: &str) -> Option<f64> {
+    parse_any(cell).filter(|days| SERIAL_DAYS.contains(days))
+}
+
+/// Converts the days of a spreadsheet, which are in local time.
+fn serial_time(cell: &str) -> Option<DateTime> {
+    let seconds_since_1970 = round((serial_day(cell)? - SERIAL_1970) * 86_400.0);
+    Some(Offset::UTC.to_datetime(Timestamp::from_second(seconds_since_1970).ok()?))
+}
+
+/// Returns each time that a cell can mean, in the zone in which it is written.
+pub fn written_times(cell: &str) -> Vec<DateTime> {
+    let dates = [DayFirst, MonthFirst].map(|order| Some(parse_date(cell, order)?.0));
+    let unix =
+        parse_any(cell).and_then(unix_ms).and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    let numbers = [unix.map(|at| Offset::UTC.to_datetime(at)), serial_time(cell)];
+    dates.into_iter().chain(numbers).flatten().collect()
+}
+
 /// Converts seconds since 1970, or thousandths, millionths or billionths of them. Small numbers are
 /// something else.
 fn unix_ms(number: f64) -> Option<i64> {
@@ -124,13 +144,7 @@ impl ClockFormat {
                 (at, None) => self.local(at)?,
             },
             TimeFormat::Unix => parse_any(cell).and_then(unix_ms)?,
-            TimeFormat::Serial => {
-                let days = parse_any(cell).filter(|days| SERIAL_DAYS.contains(days))?;
-                // Spreadsheets count days, in local time.
-                let seconds_since_1970 = round((days - SERIAL_1970) * 86_400.0);
-                let at = Timestamp::from_second(seconds_since_1970).ok()?;
-                self.local(Offset::UTC.to_datetime(at))?
-            }
+            TimeFormat::Serial => self.local(serial_time(cell)?)?,
             TimeFormat::Steps(step_ms) => {
                 let steps = parse_any(cell)?;
                 round(steps * step_ms)
@@ -236,8 +250,9 @@ fn absolute_format(numbers: &[f64]) -> Option<TimeFormat> {
         return Some(TimeFormat::Unix);
     }
 
-    let counts_days =
-        numbers.len() > 1 && numbers.windows(2).all(|pair| (pair[1] - pair[0]).abs() <= 1.0);
+    // The days start again with each series.
+    let small_steps = numbers.windows(2).filter(|pair| (pair[1] - pair[0]).abs() <= 1.0).count();
+    let counts_days = small_steps > 0 && small_steps * 2 >= numbers.len();
     let has_fractions = numbers.iter().any(|number| number.fract() != 0.0);
     let are_spreadsheet_days = numbers.iter().all(|number| SERIAL_DAYS.contains(number));
     (are_spreadsheet_days && (has_fractions || counts_days)).then_some(TimeFormat::Serial)
