@@ -5,9 +5,10 @@
 //! turn out to be text. `typing` recognises text at any pace, and `burst` knows more about keys that
 //! arrive without a pause. Frames wait for the end of a doubtful burst, so a script that watches the
 //! screen pauses between its commands, which a paste never does. `pace` limits the frames while a key
-//! repeats.
+//! repeats, and `flood` the keys of a long paste.
 
 mod burst;
+mod flood;
 mod held;
 mod pace;
 mod press;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use burst::Burst;
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
+use flood::Flood;
 use held::{Held, Lead, WAIT_FOR_NEXT_KEY, changes_cluster, is_put_back};
 use pace::Pace;
 use press::Press;
@@ -58,6 +60,7 @@ pub struct Keyboard {
     queue: VecDeque<(Event, Instant)>,
     /// The queue is not handled before this time.
     resumes_at: Option<Instant>,
+    flood: Flood,
     typing: Typing,
     burst: Option<Burst>,
     held: Option<Held>,
@@ -70,7 +73,8 @@ pub struct Keyboard {
 }
 
 impl Keyboard {
-    pub fn receive(&mut self, input: Input) {
+    pub fn receive(&mut self, mut input: Input) {
+        self.flood.limit(&mut input);
         let Input { events, at } = input;
         self.queue.extend(events.into_iter().map(|event| (event, at)));
     }

@@ -84,6 +84,18 @@ fn no_single_word_changes_anything_when_its_letters_arrive_one_by_one() {
 }
 
 #[test]
+fn the_rest_of_a_long_paste_is_dropped_but_neither_ctrl_c_nor_later_keys() {
+    let mut session = Session::new(cluster(true), "/");
+    session.send(&"x".repeat(2000), 1).send("\x1b?", 1);
+    session.screen.expect("Filter: xxx");
+    session.send("", 1000).send("\x1b", 100);
+    session.screen.expect_absent("Filter: xxx");
+
+    session.send("/", 100).send(&"x".repeat(2000), 1).send("xx\x03", 1);
+    assert!(session.tasks.contains(&Task::Quit));
+}
+
+#[test]
 fn a_dropped_change_is_reported() {
     let mut session = Session::new(cluster(true), "");
     assert_eq!(session.send("apt", 0).changes(), []);
