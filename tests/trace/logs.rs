@@ -290,5 +290,6 @@ proptest! {
 fn zero_bytes_end_a_line_but_make_no_text_of_other_files() {
     let line = "a - - [02/Mar/2026:10:00:07 +0000] \"GET / HTTP/1.1\" 200 5\n";
     assert_eq!(read(&format!("{line}a - - [02/M\0\0\0{line}")), read(&line.repeat(2)));
+    assert_eq!(read(&line.replace("GET", "G\0ET")), Ok(read(line).unwrap()));
     assert!(refusal("PK\x03\x04\x14\0\0\0").starts_with("this is not a text file"));
 }

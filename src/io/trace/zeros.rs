@@ -3,7 +3,6 @@
 
 use std::ffi::CStr;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
-use std::mem;
 
 const CHUNK_BYTES: usize = 64 * 1024;
 static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
@@ -38,13 +37,17 @@ struct WithoutZeros<R> {
 
 impl<R: Read> Read for WithoutZeros<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.input.fill_buf()?.starts_with(&[0]) && !buffer.is_empty() {
-            // The rest of a line that the zeros interrupt is lost, and another line follows them.
-            if mem::take(&mut self.is_in_line) {
-                buffer[0] = b'\n';
-                return Ok(1);
-            }
+        let Some(first) = buffer.first_mut() else { return Ok(0) };
+        let skipped_before = self.skipped_bytes;
+        while self.input.fill_buf()?.starts_with(&[0]) {
             self.skip_buffered_zeros()?;
+        }
+
+        // Unlike a stray zero, a run of them has replaced the rest of its line, and another line follows.
+        if self.is_in_line && self.skipped_bytes - skipped_before > 1 {
+            self.is_in_line = false;
+            *first = b'\n';
+            return Ok(1);
         }
 
         let bytes = self.input.buffer();
