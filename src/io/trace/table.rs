@@ -14,7 +14,7 @@ use super::kinds::UnitOrigin;
 use super::number::{is_missing, is_number};
 use super::options::{RequestUnit, TraceError, TraceOptions};
 use super::time::{ClockFormat, is_time, serial_day};
-use super::title::{Meaning, Measures, ends_with_any, is_general};
+use super::title::{Meaning, Measures, ends_with_any, is_general, mentions_any};
 use super::totals::RowKeys;
 
 /// How many cells or rows are sampled to find out what a table contains.
@@ -68,9 +68,8 @@ impl Separators {
         candidates
             .into_iter()
             .max_by_key(|candidate| {
-                let kinds =
-                    [is_data, is_dated, |cells: &StringRecord| find_serial_day(cells).is_some()];
-                kinds.map(|is_kind| candidate.count_rows(head, is_kind))
+                [is_data, is_dated, has_serial_day]
+                    .map(|is_kind| candidate.count_rows(head, is_kind))
             })
             .unwrap_or(Self::CSV)
     }
@@ -109,25 +108,30 @@ fn is_dated(cells: &StringRecord) -> bool {
     cells.iter().any(is_time)
 }
 
-/// Returns the first of several numbers in a row that can be a spreadsheet's date.
-fn find_serial_day(cells: &StringRecord) -> Option<f64> {
+/// Returns true for a row with several numbers, of which one can be a spreadsheet's date.
+fn has_serial_day(cells: &StringRecord) -> bool {
     // With the wrong separator, decimal commas split a row into numbers too.
     let is_split = !cells.iter().any(|cell| cell.contains([';', '\t', '|']));
     let has_numbers = cells.iter().filter(|cell| is_number(cell)).count() > 1;
-    if !is_split || !has_numbers || is_dated(cells) {
-        return None;
-    }
-    cells.iter().find_map(serial_day)
+    is_split
+        && has_numbers
+        && cells.iter().any(|cell| serial_day(cell).is_some())
+        && !is_dated(cells)
 }
 
 /// Returns true if the first row has data. Beside text, a spreadsheet's date looks like any number, so
 /// the next row has to continue it.
 fn starts_with_data(rows: &[TraceRow]) -> bool {
-    let day = |index: usize| find_serial_day(&rows.get(index)?.cells);
-    if is_data(&rows[0].cells) {
-        return true;
+    match rows {
+        [first, ..] if is_data(&first.cells) => true,
+        [first, next, ..] if has_serial_day(&first.cells) && has_serial_day(&next.cells) => {
+            let cells = first.cells.iter().zip(&next.cells);
+            let mut steps =
+                cells.filter_map(|(day, next)| Some(serial_day(next)? - serial_day(day)?));
+            steps.any(|days| days.abs() <= 1.0)
+        }
+        _ => false,
     }
-    day(0).zip(day(1)).is_some_and(|(day, next_day)| (next_day - day).abs() <= 1.0)
 }
 
 fn has_time(row: &TraceRow) -> bool {
@@ -353,6 +357,14 @@ impl<'a> TraceTable<'a> {
         let numbers = self.columns_of(is_number);
         if numbers.len() < 2 {
             return None;
+        }
+
+        let is_of_days = |column: &&usize| {
+            mentions_any(&self.title(**column), "date datum")
+                && self.is_column_of(**column, |cell| serial_day(cell).is_some())
+        };
+        if let Some(days) = numbers.iter().find(is_of_days) {
+            return Some(*days);
         }
 
         // A column without a title only numbers the rows. That is the time if nothing else is.
