@@ -7,7 +7,11 @@ use serde::Deserialize;
 
 use super::{BaseImage, Scenario, size};
 use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
+use crate::util::text::group_digits;
 use crate::util::toml_text;
+
+/// The most droplets at the start of a scenario. Each keeps its metrics in memory.
+const MAX_DROPLETS: usize = 10_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
@@ -126,6 +130,10 @@ impl Scenario {
             check_share("the probability of a fault", fault.probability)?;
         }
 
+        let others: usize = self.droplets.iter().map(|group| usize::from(group.count)).sum();
+        if others + self.cluster.clones as usize >= MAX_DROPLETS {
+            return Err(format!("it has more than {} droplets", group_digits(MAX_DROPLETS)));
+        }
         if self.metrics.step < Duration::from_secs(1) {
             return Err("metrics.step must be at least 1s".to_owned());
         }
@@ -189,4 +197,21 @@ fn check_size(table: &str, slug: &str) -> Result<(), String> {
         return Err(format!("unknown {table}.size {slug:?}. Use one of {known}"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scenario_has_at_most_ten_thousand_droplets() {
+        let parse = |clones: u32| {
+            let text = format!("description = 'x'\nworkload.base = 1.0\ncluster.clones = {clones}");
+            Scenario::parse(&text, "x")
+        };
+        assert!(parse(9999).is_ok());
+        for clones in [10_000, u32::MAX] {
+            assert!(parse(clones).unwrap_err().to_string().ends_with("more than 10,000 droplets"));
+        }
+    }
 }
