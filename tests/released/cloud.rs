@@ -16,7 +16,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 13] = [
+const RELEASES: [(&str, &str); 14] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -30,6 +30,7 @@ const RELEASES: [(&str, &str); 13] = [
     ("694cd97", include_str!("694cd97/cloud.toml")),
     ("fc60779", include_str!("fc60779/cloud.toml")),
     ("ccb40b5", include_str!("ccb40b5/cloud.toml")),
+    ("0150406", include_str!("0150406/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -194,6 +195,18 @@ async fn a_worker_stays_while_a_preparation_of_3a12ce0_may_run_on_it() {
     }
     bench.autoscale(&mut bench.controller(), MINUTE * 18).await;
     assert_eq!(bench.finishing(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_an_attach_of_0150406_has_reserved_is_only_removed_afterwards() {
+    let bench = Bench::new("");
+    let tag = dated("dropscale-series:web:{-300}:34a8d43307b80cca:bastion-1");
+    bench.by_hand("web001", |world, id| {
+        world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap();
+    });
+    assert!(matches!(bench.down().await.outcome, Some(Outcome::Refused(_))));
+    tokio::time::sleep(MINUTE * 6).await;
+    assert!(matches!(bench.down().await.outcome, Some(Outcome::Done(_))));
 }
 
 #[tokio::test(start_paused = true)]

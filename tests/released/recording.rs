@@ -11,7 +11,7 @@ fn count_samples(release: &str) -> Vec<usize> {
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/state"));
     let key = RecordingKey::new("http://127.0.0.1:47812", "web", None);
     let mut recording = RecordedPeriod::default();
-    recording.identify([3_164_001]);
+    recording.identify([3_164_001, 3_164_005]);
     recording.read(&root, key, [0, i64::MAX]).unwrap();
     assert_eq!(recording.damaged, 0);
 
@@ -52,4 +52,9 @@ fn what_fc60779_has_recorded_is_read_whole() {
 #[test]
 fn what_ccb40b5_has_recorded_is_read_whole() {
     assert_eq!(count_samples("ccb40b5"), [27, 27, 27, 2]);
+}
+
+#[test]
+fn what_0150406_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("0150406"), [166, 166, 2, 2, 1]);
 }
