@@ -73,6 +73,11 @@ impl Balancer {
         if self.active_at_ms <= now_ms { ("active", "192.0.2.80") } else { ("new", "") }
     }
 
+    /// Returns true if the health check only connects to the port of SSH.
+    pub(super) fn checks_ssh(&self) -> bool {
+        self.health_port == 22
+    }
+
     /// Replaces the members. Those that stay keep their health.
     pub fn set_members(&mut self, ids: impl IntoIterator<Item = u64>) {
         let old = std::mem::take(&mut self.members);

@@ -106,7 +106,7 @@ pub fn to_load_balancer(balancer: &Balancer, world: &World) -> LoadBalancer {
         nodes: 1,
         request_timeout: Some(super::balancer::IDLE_TIMEOUT),
         health_check: Some(Box::new(HealthCheck {
-            protocol: "http".to_owned(),
+            protocol: if balancer.checks_ssh() { "tcp" } else { "http" }.to_owned(),
             port: balancer.health_port,
             path: balancer.health_path.clone(),
         })),

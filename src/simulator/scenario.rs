@@ -202,7 +202,7 @@ pub struct BalancerConfig {
     /// How long a droplet must pass health checks to be healthy.
     #[serde(deserialize_with = "required::deserialize")]
     pub healthy_after: Duration,
-    /// The port of the health check. The droplets only answer on port 80.
+    /// The port of the health check. The droplets answer HTTP on port 80, and accept connections on 22.
     pub health_port: u16,
     /// The load balancer's VPC; that of the droplets if missing.
     pub vpc: Option<String>,

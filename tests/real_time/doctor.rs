@@ -451,6 +451,20 @@ fn a_second_load_balancer_is_a_note_but_one_for_other_droplets_is_none() {
 }
 
 #[test]
+fn a_health_check_that_only_connects_to_ssh_is_a_note() {
+    let api = Api::of(&scenario("load_balancer.health_port = 22"));
+    assert_only(&api, SOUND, 0, "only connects to port 22", "check your application instead");
+
+    let home = tempfile::tempdir().unwrap();
+    let mut init = launcher::dropscale(home.path());
+    init.env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
+    let output =
+        init.args(["init", "--droplet", "web-base", "--dry-run", "--yes"]).output().unwrap();
+    let err = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && err.contains("only connects to port 22"), "{err}");
+}
+
+#[test]
 fn status_and_doctor_say_why_a_source_is_unknown_or_traffic_is_lost() {
     let cases = [
         ("load_balancer.reports.responses = 'counters'", "do not add up to the requests"),

@@ -3,6 +3,7 @@
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
+use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Droplet, LoadBalancer, MAX_MEMBERS_BY_ID, Membership, short_list};
 use crate::model::findings::Level;
 
@@ -69,6 +70,23 @@ pub fn second_balancers(
         ));
     }
     notes
+}
+
+/// Names a TCP check of a port that gets no requests, such as that of SSH.
+pub fn check_health_port(client: &Client, balancer: &LoadBalancer) -> Option<Diagnosis> {
+    let check = balancer.health_check.as_deref()?;
+    let ports = client.balancer_details(&balancer.id).target_ports;
+    if check.protocol != "tcp" || ports.is_empty() || ports.contains(&check.port) {
+        return None;
+    }
+
+    let problem = format!(
+        "the health check of the load balancer {:?} only connects to port {}, which gets no requests",
+        balancer.name, check.port
+    );
+    let consequence = "A droplet whose application is down still counts as healthy.";
+    let solution = format!("At {}/settings, check your application instead", balancer.page());
+    Some(Diagnosis::new(Level::Info, Topic::LoadBalancer, problem, consequence, solution))
 }
 
 fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {

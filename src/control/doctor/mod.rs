@@ -45,7 +45,7 @@ pub(crate) use clones::clone_differences;
 pub(crate) use connections::check_connections;
 pub use facts::{Facts, Program};
 pub(crate) use key_need::KeyNeed;
-pub(crate) use load_balancer::second_balancers;
+pub(crate) use load_balancer::{check_health_port, second_balancers};
 pub(crate) use login::{LoginChecks, check_by_login};
 use serde::Serialize;
 pub(crate) use survey::{Balancer, Survey};

@@ -319,7 +319,7 @@ pub fn balancer(balancer: &Balancer, world: &World) -> Value {
         "created_at": time(balancer.created_at_ms),
         "forwarding_rules": rules,
         "health_check": {
-            "protocol": "http",
+            "protocol": if balancer.checks_ssh() { "tcp" } else { "http" },
             "port": balancer.health_port,
             "path": balancer.health_path,
             "check_interval_seconds": 10,

@@ -162,7 +162,7 @@ impl World {
         let healthy_after = ms(self.scenario.load_balancer.healthy_after);
         let droplets = &self.droplets;
         for balancer in &mut self.balancers {
-            let is_right_port = balancer.health_port == SERVER_PORT;
+            let is_right_port = balancer.health_port == SERVER_PORT || balancer.checks_ssh();
             let answers_in_time = |droplet: &Droplet| {
                 droplet.is_ready(now) && !droplet.machine.application.is_resting()
             };

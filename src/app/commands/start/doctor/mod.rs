@@ -28,7 +28,8 @@ use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
     Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
-    check_capacity, check_certificates, check_connections, check_unneeded_snapshots, diagnose_with,
+    check_capacity, check_certificates, check_connections, check_health_port,
+    check_unneeded_snapshots, diagnose_with,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -472,6 +473,9 @@ async fn check_account(
 
     found.extend(check_certificates(client, observation).await);
     found.extend(check_connections(client, observation).await);
+    if let Some(balancer) = &observation.load_balancer {
+        found.extend(check_health_port(client, balancer));
+    }
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));
     let deletes_snapshots = retention.keep.is_some() && !session.config.read_only;

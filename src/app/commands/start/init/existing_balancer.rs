@@ -3,7 +3,7 @@
 
 use super::https::distinct;
 use super::{Init, safe};
-use crate::control::doctor::second_balancers;
+use crate::control::doctor::{check_health_port, second_balancers};
 use crate::control::setup::{Inventory, Proposal};
 use crate::model::cluster::LoadBalancer;
 use crate::util::text::capitalize;
@@ -43,14 +43,17 @@ impl Init<'_> {
         balancers
     }
 
-    pub(super) fn name_second_balancers(
+    /// Prints the notes that `doctor` would have about an existing load balancer.
+    pub(super) fn print_balancer_notes(
         &self,
         own: &LoadBalancer,
         proposal: &Proposal,
         inventory: &Inventory,
     ) {
         let droplets: Vec<_> = [&proposal.base].into_iter().chain(&proposal.others).collect();
-        for note in second_balancers(own, &inventory.load_balancers, &droplets, &proposal.tag) {
+        let mut notes = second_balancers(own, &inventory.load_balancers, &droplets, &proposal.tag);
+        notes.extend(check_health_port(&self.client, own));
+        for note in notes {
             let text =
                 format!("{}. {} {}", capitalize(&note.problem), note.consequence, note.solution);
             self.console.note(&safe(text.trim_end(), self.console.style));

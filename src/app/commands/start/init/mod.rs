@@ -202,7 +202,7 @@ pub async fn run(
 
     if let Wanted::Found(balancer) = &proposal.load_balancer {
         init.review_http_flags(balancer).await;
-        init.name_second_balancers(balancer, &proposal, &inventory);
+        init.print_balancer_notes(balancer, &proposal, &inventory);
     }
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;

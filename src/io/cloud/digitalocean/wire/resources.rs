@@ -59,6 +59,8 @@ struct ForwardingRule {
     #[serde(default, deserialize_with = "optional")]
     entry_port: Option<u16>,
     #[serde(default, deserialize_with = "optional")]
+    target_port: Option<u16>,
+    #[serde(default, deserialize_with = "optional")]
     tls_passthrough: bool,
     #[serde(default, deserialize_with = "optional")]
     certificate_id: String,
@@ -178,6 +180,8 @@ pub struct BalancerDetails {
     pub certificate_ids: BTreeSet<String>,
     pub counts_some_requests: bool,
     pub has_sticky_sessions: bool,
+    /// The ports of the droplets to which its rules forward requests.
+    pub target_ports: BTreeSet<u16>,
 }
 
 impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
@@ -194,6 +198,7 @@ impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
             certificate_ids: ids.collect(),
             counts_some_requests: wire.counts_some_requests(),
             has_sticky_sessions: wire.sticky_sessions["type"] == "cookies",
+            target_ports: wire.forwarding_rules.iter().filter_map(|it| it.target_port).collect(),
         };
         Ok((wire.try_into()?, details))
     }
