@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{Droplet, Health, Nonce};
+use dropscale::cluster::{Droplet, DropletId, Health, Nonce};
 use dropscale::hook::{
     CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
 };
@@ -119,6 +119,20 @@ async fn a_fault_that_lasts_removes_the_clone_and_is_named() {
         );
         assert!(servers.log().refusals <= 4 && servers.log().preparations.is_empty());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_is_powered_on_from_a_machine_that_cannot_log_in() {
+    let mut bench = workers(1, BACKLOG);
+    with_servers(&mut bench, only_check(), outage(200..86_400));
+    bench.up().await;
+    sleep(MINUTE * 5).await;
+    let id = bench.by_hand("web002", |world, id| world.power_off(id).then_some(id)).unwrap();
+    sleep(MINUTE).await;
+
+    let on = bench.run(Change::PowerOn(DropletId(id))).await;
+    assert!(on.outcome.as_ref().unwrap().is_done(), "{}", text(&on));
+    assert!(text(&on).contains("its health is unknown: no contact for"), "{}", text(&on));
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,10 +13,14 @@ use crate::model::cluster::{Droplet, FailureClass, format_duration};
 /// The pause between two runs of `clone.check`.
 const PAUSE: Duration = Duration::from_secs(2);
 
+const UNRUNNABLE: &str = "`clone.check` cannot be run, so its health is unknown";
+
 /// What follows if the check cannot be started on this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IfUnrunnable {
     Pass,
+    /// Like `Pass`, and also if this machine cannot log in, or its key does not allow the check.
+    PassWithoutAccess,
     Fail,
 }
 
@@ -71,6 +75,7 @@ async fn repeat(
     let hooks = &*work.run.hooks;
     let mut contact = Contact::default();
     let deadline = Instant::now() + spec.timing.health;
+    let needs_access = if_unrunnable != IfUnrunnable::PassWithoutAccess;
 
     work.note(format!("running {program}"));
     loop {
@@ -78,14 +83,19 @@ async fn repeat(
         let call = hooks.run_for(CloneCall::check(&work.run.settings, spec, droplet));
         match contact.attempt(async { call.await.result }).await {
             Ok(()) => return Ok(None),
-            Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => {
-                return Ok(Some(
-                    "`clone.check` cannot be run, so its health is unknown".to_owned(),
-                ));
+            Err(HookError::CannotRun(_)) if if_unrunnable != IfUnrunnable::Fail => {
+                return Ok(Some(UNRUNNABLE.to_owned()));
+            }
+            Err(error @ HookError::NotAllowed) if !needs_access => {
+                return Ok(Some(format!("{UNRUNNABLE}: {error}")));
             }
             Err(error) if error.is_of_connection() => {
                 let pause = pause_or_give_up(work, &contact, error, spec.timing.health);
-                pause.await.map_err(|why| unchecked(droplet, &why))?;
+                match pause.await {
+                    Ok(()) => {}
+                    Err(why) if needs_access => return Err(unchecked(droplet, &why)),
+                    Err(why) => return Ok(Some(format!("{UNRUNNABLE}: {why}"))),
+                }
             }
             Err(error) if Instant::now() + PAUSE >= deadline => {
                 let name = &droplet.name;

@@ -57,7 +57,11 @@ impl Form {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
             Self::Jobs if work.run.spec.clone.check.is_empty() => Ok(Some(UNCHECKED.to_owned())),
-            Self::Jobs => jobs::join(work, droplet).await,
+            // Any machine with the token may power a worker on, even one without its SSH key.
+            Self::Jobs => {
+                work.enter(Phase::Health);
+                run_check(work, droplet, IfUnrunnable::PassWithoutAccess).await
+            }
         }
     }
 
