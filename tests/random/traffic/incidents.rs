@@ -140,6 +140,17 @@ fn new_clones_that_fail_are_to_be_detached() {
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
+fn a_clone_that_hangs_is_named_and_not_answered_with_more() {
+    let mut day = site(60).with_step(2, 60.0);
+    for clone in ["web003", "web004", "web005", "web006", "web007"] {
+        day = day.with(Trouble::always(Kind::LockedDatabase).on(clone));
+    }
+    let outcome = notified(&day);
+    assert!(outcome.says("Errors began when web003 joined") && !outcome.says("web005"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_cause_that_is_found_later_gets_one_more_notification() {
     let memory = Trouble::between(Kind::FullMemory(0.6), 14, 30).on("web002");
     let day = site(44).with(Trouble::between(Kind::UsualErrors(0.08), 2, 30)).with(memory);

@@ -146,6 +146,13 @@ fn have_errors_jumped(
     let is_quick = !trouble.is_slow(after, timeline.target_ms());
     let new_share = 1.0 - record.from as f64 / record.to as f64;
     let is_within_share = newly_failing <= new_share * CLEARLY_MORE;
+
+    // Clones that hang fail their whole share, so fewer requests succeed than without them. The traffic
+    // varies from sample to sample, so half of that loss is enough.
+    let is_whole_share = is_within_share && newly_failing * CLEARLY_MORE >= new_share;
+    if is_whole_share && after.successes < before.successes * (1.0 - new_share / 2.0) {
+        return true;
+    }
     if before.is_failing() {
         let has_lost_successes = after.successes < before.successes * (1.0 - HARMLESS_ERROR_SHARE);
         return is_quick && is_within_share && has_lost_successes;
