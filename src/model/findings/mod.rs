@@ -5,7 +5,7 @@
 //! `certificate` find some of them, and `load` has those of the diagnosis. `cause` finds out why
 //! visitors suffer, and `explained` gives its words to the problems that it explains. `lost_base`
 //! follows the base droplet from one observation to the next. `watched` has the problems of a group
-//! without a configuration.
+//! without a configuration, and `error_rise` finds the errors that stop a command.
 //!
 //! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
 //! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
@@ -16,6 +16,7 @@ mod certificate;
 mod check;
 mod droplet;
 mod end;
+mod error_rise;
 mod explained;
 mod failure;
 mod finding;
@@ -37,6 +38,7 @@ pub(crate) use check::{errors_finding, firewall_gaps};
 pub use check::{findings, other_limits};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use end::{describe_droplets_now, remind_of_clones};
+pub(crate) use error_rise::{ErrorRise, ErrorShares, ResponseSamples};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;

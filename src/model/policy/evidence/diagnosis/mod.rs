@@ -55,7 +55,7 @@ pub(crate) use spread::{Burden, Busiest, Spread, Uneven, cap_load_averages};
 use steady::Steady;
 use visitors::Visitors;
 pub(crate) use visitors::{
-    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, Plateau, RESPONSE_STEPS,
+    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, NOISE, Plateau, RESPONSE_STEPS,
     RecentTrouble, TroubleSign, VisitorTrial, fails_more_than_on_good_days, is_far_slower,
     is_mostly_served, known_good_load,
 };

@@ -36,7 +36,7 @@ use jiff::Timestamp;
 pub(crate) use limit::Limit;
 pub(super) use overload::Overload;
 use step::TrafficStep;
-pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
+pub(crate) use step::{CLEARLY_MORE, NOISE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(crate) use trial::{Halt, VisitorTrial};
 pub(crate) use trouble::TroubleSign;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};

@@ -18,7 +18,7 @@ pub(crate) const RESPONSE_STEPS: u32 = 360;
 pub(crate) const CLEARLY_MORE: f64 = 1.15;
 
 /// The largest factor between two values that still counts as noise.
-pub(super) const NOISE: f64 = 1.05;
+pub(crate) const NOISE: f64 = 1.05;
 
 /// Below this many requests per second for each droplet, one scanner can multiply the load.
 pub(super) const LEAST_LOAD: f64 = 1.0;
