@@ -7,7 +7,8 @@
 //! which plans it and composes it of the steps in `droplet`. `scaler` runs it from start to end,
 //! and `run` has what every running operation needs: the lock, and retried requests. `progress` is
 //! what is reported meanwhile, and `result` sums up the results. `backoff` delays the next attempt
-//! after a failure. `adopt` takes over droplets that dropscale did not create.
+//! after a failure. `response_watch` notices a droplet that passes its health check but fails requests.
+//! `adopt` takes over droplets that dropscale did not create.
 
 mod adopt;
 mod backoff;
@@ -24,6 +25,7 @@ mod progress;
 mod release_tags;
 mod replacement;
 mod resize;
+mod response_watch;
 mod result;
 mod reversible;
 mod run;
@@ -54,6 +56,7 @@ pub(crate) use replacement::{
 };
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
+pub(crate) use response_watch::{Occasion, Reading, ResponseWatch};
 pub(crate) use result::{OperationEnd, OperationError, Outdated};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
