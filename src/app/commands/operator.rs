@@ -283,6 +283,9 @@ impl<'a> Operator<'a> {
 
         // `ended` is only an error if the work was abandoned, and so has no result.
         let result = ended?;
+        if let Err(DriverError::ErrorsRose(message)) = &result {
+            self.last_result = Some(message.clone());
+        }
         result.map_err(|error| driver_failure(error, stopped, self.failure_code()))
     }
 
@@ -360,6 +363,7 @@ fn driver_failure(error: DriverError, stopped: &str, failure_code: Exit) -> Fail
         },
         DriverError::StepFailed(Outcome::Refused(text)) => Failure::new(Exit::Refused, text),
         DriverError::StepFailed(outcome) => Failure::new(failure_code, outcome.text()),
+        DriverError::ErrorsRose(message) => Failure::new(Exit::Failed, message.to_string()),
         DriverError::GaveUp(why) => Failure::new(
             failure_code,
             format!("giving up: {why}. Later, run `dropscale doctor --fix`"),

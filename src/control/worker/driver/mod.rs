@@ -13,6 +13,7 @@ pub(super) mod reboots;
 pub(super) mod release;
 pub(super) mod renewed_tag;
 pub(super) mod replacement;
+mod responses;
 mod rivals;
 mod rolling;
 mod turn;
@@ -66,6 +67,8 @@ pub(crate) enum DriverError {
     Unauthorized(CloudError),
     /// A step of a series was refused, or has failed.
     StepFailed(Outcome),
+    /// Server errors have risen after a step, so the next one could break another droplet.
+    ErrorsRose(crate::util::message::Message),
     /// The driver was stopped while no operation ran.
     Stopped,
     /// The driver was stopped, and the last operation has ended early.
@@ -292,6 +295,15 @@ impl<'a> Driver<'a> {
     pub(super) async fn read_droplets(&mut self) -> Result<Option<Arc<Observation>>, DriverError> {
         let read = unless_stopped(&self.stop, self.controller.observer.read()).await?;
         self.accept(read).await
+    }
+
+    /// Repeats [`Self::read_droplets`] until it has a result.
+    pub async fn read_current_droplets(&mut self) -> Result<Arc<Observation>, DriverError> {
+        loop {
+            if let Some(observation) = self.read_droplets().await? {
+                return Ok(observation);
+            }
+        }
     }
 
     /// Stores a current observation. Otherwise, waits for the next attempt and returns `None`.

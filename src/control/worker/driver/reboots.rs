@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 
 use super::{Driver, DriverError};
 use crate::control::next::Purpose;
-use crate::control::scaling::{Change, Operation, OperationState, Outcome};
+use crate::control::scaling::{
+    Change, Occasion, Operation, OperationState, Outcome, ResponseWatch,
+};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{Droplet, Member};
 
@@ -19,6 +21,8 @@ pub struct RebootSeries {
     pub(crate) operations: Vec<OperationState>,
     /// The reboot, or the recovery before it, that has ended the series.
     pub failed: Option<OperationState>,
+    /// Whether server errors have ended the series, so that going on could break the next droplet.
+    pub(crate) have_errors_risen: bool,
 }
 
 #[derive(Debug)]
@@ -54,14 +58,16 @@ fn reason_to_skip(member: Option<&Member>) -> Option<&'static str> {
 }
 
 impl Driver<'_> {
-    /// Reboots the waiting droplets, until an operation fails.
+    /// Reboots the waiting droplets, until an operation fails or server errors rise.
     pub async fn reboot_series(
         &mut self,
         series: &mut RebootSeries,
         method: RebootMethod,
     ) -> Result<(), DriverError> {
         let reservation = self.prepare_reservation().await?;
-        reservation.during(self.reboot_each(series, method)).await
+        let end = reservation.during(self.reboot_each(series, method)).await;
+        series.have_errors_risen = matches!(end, Err(DriverError::ErrorsRose(_)));
+        end
     }
 
     async fn reboot_each(
@@ -69,6 +75,7 @@ impl Driver<'_> {
         series: &mut RebootSeries,
         method: RebootMethod,
     ) -> Result<(), DriverError> {
+        let mut watch = ResponseWatch::new(Occasion::Series);
         while let Some(droplet) = series.waiting.front().cloned() {
             let Some(state) = self.reboot_or_skip(&droplet, method, series).await? else {
                 series.waiting.pop_front();
@@ -87,6 +94,8 @@ impl Driver<'_> {
             self.last_step_at = state.ended_at;
             series.rebooted.push(droplet.name);
             series.waiting.pop_front();
+
+            self.watch_responses(&mut watch, &state).await?;
             if !series.waiting.is_empty() {
                 self.yield_to_autoscaling().await?;
             }

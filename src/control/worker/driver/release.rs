@@ -41,6 +41,7 @@ impl From<DriverError> for ReleaseError {
             },
             DriverError::GaveUp(why) => Self::Blocked(why),
             DriverError::StepFailed(outcome) => Self::Blocked(outcome.text().to_owned()),
+            DriverError::ErrorsRose(message) => Self::Blocked(message.to_string()),
             DriverError::Unauthorized(error) => Self::Unauthorized(error),
             DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => {
                 Self::Stopped

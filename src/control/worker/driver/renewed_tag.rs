@@ -61,11 +61,7 @@ pub(crate) struct RenewedTag {
 impl Driver<'_> {
     /// Returns a reservation that is not written yet.
     pub async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
-        let observation = loop {
-            if let Some(observation) = self.read_droplets().await? {
-                break observation;
-            }
-        };
+        let observation = self.read_current_droplets().await?;
         observation.require_known_tags().map_err(Refusal::from)?;
         let base = observation.require_base(&self.controller.spec).map_err(Refusal::from)?;
         let runner = self.controller.runner();

@@ -1,5 +1,6 @@
 //! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
 //! Nothing records that they belong together, so a kill between them leaves both clones.
+//! If server errors rise with the new clone, the scale-down removes that one instead.
 //! For a clone that was taken out, the person may have confirmed only the scale-down.
 
 use std::sync::Arc;
@@ -7,10 +8,10 @@ use std::sync::Arc;
 use super::rivals::Precedence;
 use super::rolling::require_done;
 use super::{Driver, DriverError};
-use crate::control::next::{BlockReason, Purpose};
+use crate::control::next::{BlockReason, Goal, Purpose};
 use crate::control::scaling::{
-    Change, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
-    ReplacementPlan, Selection, is_out_and_unneeded,
+    Change, Occasion, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
+    ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{CloudError, DynCloud};
@@ -37,7 +38,7 @@ pub struct Replacement {
     /// Whether the confirmed plan adds no clone.
     pub only_deletes: bool,
     has_ended_protection: bool,
-    /// The new clone, once it has proved that it works.
+    /// The new clone, from its passing the health check until it is removed again.
     pub added: Option<Droplet>,
     fate: Fate,
     pub operations: Vec<OperationState>,
@@ -51,6 +52,10 @@ enum Fate {
     Present,
     /// The clone was out when its deletion was confirmed, and somebody has put it back since.
     PutBack,
+    /// The clone stays, because the responses have not shown that the new one works.
+    Kept,
+    /// The clone stays, and the new one was removed because server errors rose with it.
+    Preferred,
     Removed,
     /// Another replacement of the same clone has removed it.
     RemovedByRival,
@@ -115,6 +120,9 @@ impl Replacement {
             }
             (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
             (None, true) if self.only_deletes => return format!("{old} was deleted").into(),
+            (None, false) if self.fate == Fate::Preferred => {
+                return format!("{old} stays, and the new clone was removed again").into();
+            }
             (None, false) if self.has_ended_protection => {
                 return format!("{old} was not removed, but is no longer protected").into();
             }
@@ -123,13 +131,24 @@ impl Replacement {
             (Some(new), false) if self.fate == Fate::PutBack => {
                 return format!("{} was added, and {old} stays", new.name).into();
             }
+            (Some(new), false) if self.fate == Fate::Kept => {
+                let state = format!("{} was added, and {old} stays", new.name);
+                let remedy = format!(
+                    "If {} works, run `{}`. Otherwise, run `{}`",
+                    new.name,
+                    removal_command(&self.droplet),
+                    removal_command(new)
+                );
+                let is_in_service =
+                    |it: &Observation| it.member(new.id).is_some_and(Member::is_in_rotation);
+                if !observation.is_some_and(is_in_service) {
+                    return format!("{old} stays").into();
+                }
+                (state, remedy)
+            }
             (Some(new), false) => {
-                let command = match observation {
-                    Some(observation) => observation.command_for("down", &self.droplet),
-                    None => advice::command(["down", &self.droplet.id.to_string()]),
-                };
                 let state = format!("{} was added, but {old} is still there", new.name);
-                (state, format!("To remove it, run `{command}`"))
+                (state, format!("To remove it, run `{}`", removal_command(&self.droplet)))
             }
             (None, true) => {
                 let state = format!("{old} was removed, but no clone serves in its place yet");
@@ -231,9 +250,60 @@ impl Driver<'_> {
             }
             begin(addition);
             replacement.added = self.add_clones(1, &mut replacement.operations).await?.pop();
+            Box::pin(self.test_new_clone(replacement, begin)).await?;
         }
         begin(&plan.removal);
         self.start_removal(replacement, Purpose::RemoveReplaced).await
+    }
+
+    /// Fails unless the responses allow the old clone to go. If that does not serve, there is nothing
+    /// to lose, and it may be the cause of any errors.
+    async fn test_new_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<(), DriverError> {
+        let Some(addition) = replacement.operations.last() else { return Ok(()) };
+        if !self.is_serving(replacement.droplet.id) {
+            return Ok(());
+        }
+
+        let mut watch = ResponseWatch::new(Occasion::Replacement);
+        let Err(error) = self.watch_responses(&mut watch, addition).await else { return Ok(()) };
+        replacement.fate = Fate::Kept;
+        if watch.has_rise_lasted()
+            && let Err(obstacle) = self.remove_new_clone(replacement, begin).await
+        {
+            self.remark(&format!("The new clone was not removed: {}", obstacle.describe()));
+        }
+        Err(error)
+    }
+
+    fn is_serving(&self, id: DropletId) -> bool {
+        self.observation.as_ref().and_then(|it| it.member(id)).is_some_and(Member::serves)
+    }
+
+    async fn remove_new_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<(), DriverError> {
+        let Some(id) = replacement.added.as_ref().map(|clone| clone.id) else { return Ok(()) };
+        let evaluation = self.evaluate_when_idle().await?;
+        if !self.is_serving(replacement.droplet.id) {
+            return Err(refused(format!("{} no longer serves", replacement.droplet.name)));
+        }
+        let removal = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
+        begin(&evaluation.situation(&self.controller.spec).plan(&removal)?);
+
+        let (end, operations) = self.pursue(&Goal::Discard(id, evaluation.observation.at)).await;
+        let result = operations.last().map_or(Ok(()), require_done);
+        replacement.operations.extend(operations);
+        end.and(result)?;
+
+        replacement.added = None;
+        replacement.fate = Fate::Preferred;
+        Ok(())
     }
 
     /// Plans the replacement again, because the cluster may have changed since the confirmation.
@@ -361,6 +431,11 @@ impl Driver<'_> {
     }
 }
 
+/// Names the clone by its ID, because a later clone can get the same name.
+fn removal_command(clone: &Droplet) -> String {
+    advice::command(["down", &clone.id.to_string()])
+}
+
 fn refused(text: String) -> DriverError {
     DriverError::StepFailed(Outcome::Refused(text))
 }
@@ -373,6 +448,7 @@ impl DriverError {
             Self::GaveUp(why) => format!("giving up: {why}"),
             Self::Unauthorized(error) => error.explain(),
             Self::StepFailed(outcome) => outcome.text().to_owned(),
+            Self::ErrorsRose(message) => message.to_string(),
             Self::Stopped | Self::Interrupted | Self::Abandoned => "interrupted".to_owned(),
         }
     }

@@ -4,21 +4,17 @@ use tokio::time::Instant;
 
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Purpose, Situation, allows_next};
-use crate::control::scaling::{Change, Operation, OperationState, Outcome, RollingTask};
+use crate::control::scaling::{
+    Change, Occasion, Operation, OperationState, Outcome, ResponseWatch, RollingTask,
+};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation};
 
 /// How often a step is tried if other operations keep taking the lock first.
 const MAX_ATTEMPTS: u32 = 5;
 
 impl Driver<'_> {
-    /// Runs a task on one batch of droplets after another, until one fails.
+    /// Runs a task on one batch of droplets after another, until one fails or server errors rise.
     pub async fn roll_batches(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
-        // Like a single reboot, a single droplet is the user's decision, and does not wait.
-        if let [batch] = batches
-            && batch.droplets.len() == 1
-        {
-            return self.roll(batch).await;
-        }
         if batches.is_empty() {
             return Ok(());
         }
@@ -28,17 +24,26 @@ impl Driver<'_> {
     }
 
     async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
+        // Like a single reboot, a single droplet is the user's decision, and needs no turn.
+        let is_single = matches!(batches, [batch] if batch.droplets.len() == 1);
+        let mut watch = ResponseWatch::new(Occasion::Series);
         for (index, batch) in batches.iter().enumerate() {
             if index > 0 {
                 self.yield_to_autoscaling().await?;
             }
-            self.wait_for_turn(&batch.droplets, Purpose::Work).await?;
-            self.roll(batch).await?;
+            if !is_single {
+                self.wait_for_turn(&batch.droplets, Purpose::Work).await?;
+            }
+            self.roll(batch, &mut watch).await?;
         }
         Ok(())
     }
 
-    async fn roll(&mut self, batch: &RollingTask) -> Result<(), DriverError> {
+    async fn roll(
+        &mut self,
+        batch: &RollingTask,
+        watch: &mut ResponseWatch,
+    ) -> Result<(), DriverError> {
         let (end, mut operations) = self.pursue(&Goal::Roll(batch.clone())).await;
         end?;
 
@@ -47,7 +52,8 @@ impl Driver<'_> {
             return Ok(());
         }
         self.last_step_at = last.ended_at;
-        require_done(&last)
+        require_done(&last)?;
+        self.watch_responses(watch, &last).await
     }
 
     /// Adds clones, and returns them once they have proved that they work. `operations` gets what

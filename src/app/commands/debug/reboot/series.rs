@@ -195,7 +195,12 @@ fn report(
     if !series.waiting.is_empty() {
         let continuation = args
             .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
-        messages.push(Message::new("Not done").and(format!("To go on, run `{continuation}`")));
+        let condition = if series.have_errors_risen {
+            "Going on could break the next droplet. If the errors have another cause"
+        } else {
+            "To go on"
+        };
+        messages.push(Message::new("Not done").and(format!("{condition}, run `{continuation}`")));
     }
 
     for message in &mut messages {

@@ -21,6 +21,8 @@ use crate::model::policy::{Refusal, RemainingLoad};
 use crate::util::amount::plural;
 
 const INTERRUPTED: &str = "interrupted";
+const HOW_TO_GO_ON: &str =
+    "If the errors have another cause, run the command again, and choose the rest with --on";
 
 /// Runs the command on single droplets, and keeps the results.
 struct Runner {
@@ -158,6 +160,9 @@ impl<'a> RollingCommand<'a> {
                 Ok(()) => Ok(None),
                 Err(DriverError::Interrupted) => Ok(Some(INTERRUPTED.to_owned())),
                 Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),
+                Err(DriverError::ErrorsRose(message)) if self.has_droplets_left() => {
+                    Err(DriverError::ErrorsRose(message.and(HOW_TO_GO_ON)))
+                }
                 Err(error) => Err(error),
             }
         };
@@ -170,6 +175,11 @@ impl<'a> RollingCommand<'a> {
         let failure = Failure::new(operator.failure_code(), problem);
         operator.recover_once().await?;
         Err(failure)
+    }
+
+    fn has_droplets_left(&self) -> bool {
+        let mut droplets = self.batches.iter().flat_map(|batch| &batch.droplets);
+        droplets.any(|id| self.result(*id).is_none())
     }
 
     /// Returns what the command did on a droplet, if it was started there.
