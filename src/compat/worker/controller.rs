@@ -163,7 +163,8 @@ impl<C: Cloud> Controller<C> {
     /// Makes a change as its command does, for tests in virtual time. Returns the last operation.
     #[doc(hidden)]
     pub async fn request(&mut self, change: impl Into<Change>) -> Option<OperationState> {
-        let goal = Goal::Request(scaling::Operation::requested(change.into()));
+        let origin = scaling::Origin::Command { required_count: None, shortfall: None };
+        let goal = Goal::Request(scaling::Operation { change: change.into(), origin });
         let mut driver =
             Driver::new(&mut self.0, &|_| {}, Arc::new(|_| {}), CancellationToken::new());
         Box::pin(driver.pursue(&goal)).await.1.pop()

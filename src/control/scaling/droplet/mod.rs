@@ -8,6 +8,7 @@
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
 //! | `confirmation`, `health` | the wait until the load balancer has a new clone, and until a droplet passes its check |
+//! | `responses` | the wait that follows for a command, if server errors have risen |
 //! | `prepare`, `check`, `first_login` | `clone.prepare`, `clone.check`, and what they wait for |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
@@ -29,6 +30,7 @@ mod ownership;
 pub mod power;
 mod prepare;
 pub mod rebooting;
+pub mod responses;
 
 pub use form::Form;
 pub use ownership::TaggedClone;

@@ -5,10 +5,11 @@ use futures::future::join_all;
 
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside;
+use crate::control::scaling::droplet::responses::watch_responses;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{Meanwhile, Run};
-use crate::control::scaling::{Change, Plan};
+use crate::control::scaling::{Change, Occasion, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
@@ -143,8 +144,20 @@ impl Run {
             let results = HealthResults::FromNow;
             let back =
                 outside::wait_until_back(work, observation, member, results, Meanwhile::Unlock);
-            work.end(back.await)
+            back.await.or_else(|error| work.end(Err(error)))
         });
-        Ok(join_all(waits).await)
+        let mut results = join_all(waits).await;
+
+        // The responses are those of all droplets, so one watch decides about all that are back.
+        let mut back: Vec<_> =
+            droplets.iter().zip(&mut results).filter(|it| it.1.is_ok()).collect();
+        if let Some(((work, member), _)) = back.first() {
+            let errors =
+                watch_responses(work, member.droplet.id, observation, Occasion::Cure).await;
+            for ((work, _), result) in &mut back {
+                **result = work.end(result.clone().and_then(|done| Ok(done.and(errors.clone()?))));
+            }
+        }
+        Ok(results)
     }
 }

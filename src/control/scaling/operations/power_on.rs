@@ -1,10 +1,11 @@
 //! Powers a droplet on. Unless it is outside the load balancer, this waits until it is healthy.
 
+use crate::control::scaling::droplet::responses::watch_responses;
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{Meanwhile, Run};
-use crate::control::scaling::{Change, Plan};
+use crate::control::scaling::{Change, Occasion, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::DropletId;
 use crate::model::findings::power_on_command;
@@ -38,7 +39,8 @@ impl Run {
         self.work_on_one(async |work, observation, member| {
             let active = power::power_on(work, &member.droplet, Meanwhile::Unlock).await?;
             let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
-            Ok(Done::new(&member.droplet.name, ON).and(remark))
+            let errors = watch_responses(work, active.id, observation, Occasion::Cure).await?;
+            Ok(Done::new(&member.droplet.name, ON).and(remark).and(errors))
         })
         .await
     }

@@ -9,13 +9,14 @@
 
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::rebooting::{self, Comeback};
+use crate::control::scaling::droplet::responses::watch_responses;
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText};
+use crate::control::scaling::{Change, Occasion, Phase, Plan, PlanLine, PlanText};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
@@ -241,7 +242,9 @@ async fn reboot_in_service(
 
     let comeback = Comeback::Booted(REBOOTED, results);
     match rebooting::bring_back(work, droplet, comeback).await {
-        Ok(done) if done.is(REBOOTED) => Ok(done),
+        Ok(done) if done.is(REBOOTED) => {
+            Ok(done.and(watch_responses(work, droplet.id, observation, Occasion::Reboot).await?))
+        }
         Ok(left_alone) => Err(failure_after_reboot(&left_alone.text())),
         Err(stop) => Err(failure_after_reboot(&stop.text()).with_cause_of(&stop)),
     }
