@@ -16,7 +16,7 @@ use crate::app::commands::scaling::scale::{CONFIRMED, Preview, is_done, outcome}
 use crate::app::commands::steps;
 use crate::app::commands::text::{TextTable, plain};
 use crate::app::program::Stream;
-use crate::app::program::console::{Console, Style};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::{Session, random_nonces};
@@ -26,9 +26,10 @@ use crate::control::doctor::rehearse::{
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
 use crate::control::scaling::{
-    Change, Operation, OperationKind, OperationState, Origin, Phase, PhaseState, removal_requests,
+    Change, Occasion, Operation, OperationKind, OperationState, Origin, Phase, PhaseState,
+    ResponseWatch, removal_requests,
 };
-use crate::control::worker::Evaluation;
+use crate::control::worker::{Driver, Evaluation};
 use crate::io::cloud::{DropletAction, DynCloud};
 use crate::model::cluster::{DropletId, format_duration, round_estimate};
 use crate::util::advice;
@@ -47,12 +48,15 @@ struct Rehearsal {
     operations: Vec<OperationState>,
     creation: Option<DropletAction>,
     is_removed: bool,
+    /// Why the clone may not work, although it has passed its health check.
+    suspicion: Option<String>,
     /// The exit code if an operation has failed.
     failure_code: Exit,
 }
 
 struct RehearsalReport {
     is_done: bool,
+    is_clone_suspected: bool,
     failed_in: Option<Phase>,
     /// The smallest disk that the snapshot fits on: a large one takes longer to restore.
     snapshot_gib: u64,
@@ -95,6 +99,7 @@ pub async fn run(
     durations.extend(measured.into_inner());
     // A failed clone was deleted while it was being read, which spoils the measurements.
     if rehearsal.has_added_clone()
+        && rehearsal.suspicion.is_none()
         && let Some(api_report) = api_report
         && let Some(meter) = &meter
     {
@@ -109,7 +114,12 @@ pub async fn run(
 /// Returns the exit code. A failure is printed as text, because a second document must not follow
 /// the report.
 fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
-    let Some(failed) = rehearsal.failed_operation() else { return Exit::Done };
+    if let Some(suspicion) = &rehearsal.suspicion {
+        console.error(&format!("error: {}", safe(suspicion, console.style)));
+    }
+    let Some(failed) = rehearsal.failed_operation() else {
+        return if rehearsal.suspicion.is_some() { Exit::Failed } else { Exit::Done };
+    };
     let mut failure = Failure::new(rehearsal.failure_code, outcome(failed));
     if !rehearsal.is_removed {
         failure = add_remains(failure, created);
@@ -145,7 +155,8 @@ fn preview(
     };
     let when = if measures_reads { "Up to two minutes after" } else { "As soon as" };
     let mut preview = Preview::new(&plan, style);
-    let _ = writeln!(preview.text, "{when} it is healthy, it is removed again. {price}");
+    let _ =
+        writeln!(preview.text, "{when} it has proved that it works, it is removed again. {price}");
     Ok(preview)
 }
 
@@ -167,16 +178,20 @@ async fn rehearse(
     // After a handover, the time that the load balancer takes would be in none of the phases.
     let addition = Operation { change: Change::Up(1), origin: Origin::Program };
     let added = operator.scale(addition, evaluation).await?;
+    let addition_code = operator.failure_code();
+    let suspicion = test_clone(operator, &added).await;
     console.board(|board| {
-        board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned());
+        let result = if suspicion.is_some() { None } else { added.outcome.as_ref() };
+        board.conclude_step(steps::end_of(result), outcome(&added).to_owned());
     });
     let Some(id) = added.droplet() else {
         return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
     };
     let was_added = is_done(&added);
-    let addition_code = operator.failure_code();
+    // A clone that fails requests must not stay for a measurement.
+    let meter = if was_added && suspicion.is_none() { meter } else { None };
 
-    if was_added && let Some(meter) = meter {
+    if let Some(meter) = meter {
         let _measuring = console.working_on("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
@@ -196,7 +211,8 @@ async fn rehearse(
     }
     // A signal can also arrive during the removal.
     if operator.signals.was_received {
-        return Err(Failure::new(Exit::Failed, operations.last().map_or("", outcome)));
+        let last_outcome = operations.last().map_or("", outcome);
+        return Err(Failure::new(Exit::Failed, suspicion.as_deref().unwrap_or(last_outcome)));
     }
 
     // A clone that was never seen may only be missing because it has not appeared yet.
@@ -206,12 +222,24 @@ async fn rehearse(
 
     console.close_board(if is_removed { StepEnd::Done } else { StepEnd::Failed });
 
-    if was_added && let Some(meter) = meter {
+    if let Some(meter) = meter {
         let _measuring = console.activity("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.finish()).await;
     }
     let failure_code = if was_added { operator.failure_code() } else { addition_code };
-    Ok(Rehearsal { operations, creation, is_removed, failure_code })
+    Ok(Rehearsal { operations, creation, is_removed, suspicion, failure_code })
+}
+
+/// Watches the responses after an addition. Returns why the clone may not work.
+async fn test_clone(operator: &mut Operator<'_>, addition: &OperationState) -> Option<String> {
+    if !is_done(addition) || operator.signals.was_received {
+        return None;
+    }
+    let test = async |driver: &mut Driver<'_>| {
+        driver.read_current_droplets().await?;
+        driver.watch_responses(&mut ResponseWatch::new(Occasion::Rehearsal), addition).await
+    };
+    operator.drive(None, "interrupted", test).await.err()?.message
 }
 
 /// Removes the clone. One that was never seen gets some time to appear.
@@ -332,6 +360,7 @@ impl RehearsalReport {
         let snapshot = evaluation.observation.snapshot.as_ref();
         Self {
             is_done: failed.is_none(),
+            is_clone_suspected: rehearsal.suspicion.is_some(),
             failed_in,
             snapshot_gib: snapshot.map_or(0, |snapshot| snapshot.min_disk_gib),
             timeouts: compare(&durations, &session.spec().timing),
@@ -346,7 +375,7 @@ impl RehearsalReport {
             .map(|(step, duration)| json!({ "step": step, "seconds": seconds(*duration) }))
             .collect();
         json!({
-            "success": self.is_done,
+            "success": self.is_done && !self.is_clone_suspected,
             "version": env!("CARGO_PKG_VERSION"),
             "failed_in": self.failed_in,
             "snapshot_gib": self.snapshot_gib,
@@ -357,7 +386,9 @@ impl RehearsalReport {
 
     fn text(&self, style: Style) -> String {
         let version = env!("CARGO_PKG_VERSION");
-        let result = if self.is_done {
+        let result = if self.is_done && self.is_clone_suspected {
+            "added a clone and removed it again, but new clones may not work".to_owned()
+        } else if self.is_done {
             "added a clone and removed it again".to_owned()
         } else if let Some(phase) = self.failed_in {
             format!("failed to add a clone and remove it again ({})", phase.describe())
