@@ -21,7 +21,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::doctor::rehearse::{
-    Durations, Timeout, compare, measure_droplet, measure_phases, measure_tag,
+    Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag,
 };
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
@@ -41,6 +41,9 @@ const REFRESHES_FOR_MISSING: u32 = 5;
 type Created = watch::Receiver<Option<CreatedClone>>;
 
 const REMOVE: &str = "Remove";
+
+const HEALTH_IS_LATE: &str = "`health` needs less time than the first healthy result took, because \
+                              dropscale adds two samples to that timeout for late results.\n";
 
 /// What was done to the clone.
 struct Rehearsal {
@@ -431,7 +434,11 @@ impl RehearsalReport {
             ]);
         }
 
-        [steps.render(style), timeouts.render(style)].join("\n")
+        let mut parts = vec![steps.render(style), timeouts.render(style)];
+        if self.durations.contains_key(&Step::Health) {
+            parts.push(style.wrap(HEALTH_IS_LATE));
+        }
+        parts.join("\n")
     }
 }
 
