@@ -62,6 +62,8 @@ pub struct Droplet {
     pub unhealthy: bool,
     /// Whether its server answers all requests but the health check with an error.
     pub answers_errors: bool,
+    /// The share of the requests that fail because of what is installed, while the health check passes.
+    pub(super) error_share: f64,
     /// Its load and metrics.
     pub machine: Machine,
     /// Each set of tags with the time at which it was set, because lists show old tags for a while.
@@ -105,6 +107,7 @@ impl Droplet {
             ready_at_ms: None,
             unhealthy: false,
             answers_errors: false,
+            error_share: 0.0,
             machine,
         }
     }

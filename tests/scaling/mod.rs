@@ -27,6 +27,7 @@ mod put_back;
 pub mod reboot;
 mod records;
 mod replacement;
+mod responses;
 mod seed;
 mod set_aside;
 mod several;

@@ -128,9 +128,9 @@ impl World {
             };
             let conditions = Conditions::of(subject, troubles.iter().copied().filter(applies));
             droplet.machine.conditions = conditions;
-            if droplet.answers_errors {
-                droplet.machine.conditions.failing_share = 1.0;
-            }
+            let error_share = if droplet.answers_errors { 1.0 } else { droplet.error_share };
+            droplet.machine.conditions.failing_share =
+                error_share + (1.0 - error_share) * conditions.failing_share;
         }
     }
 

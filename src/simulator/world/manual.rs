@@ -135,6 +135,14 @@ impl World {
         }
     }
 
+    /// Like [`Self::set_errors`], for a share of the requests from 0 to 1.
+    #[doc(hidden)]
+    pub fn set_error_share(&mut self, id: u64, share: f64) {
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.error_share = share;
+        }
+    }
+
     /// Installs a version on a droplet, so that its later snapshots have the same flaw.
     #[doc(hidden)]
     pub fn install(&mut self, id: u64, flaw: Flaw) {
