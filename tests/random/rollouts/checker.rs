@@ -121,8 +121,10 @@ impl Checker<'_> {
 
     fn release_at(&self, second: u64) -> Option<&Attempt> {
         self.outcome.attempts.iter().find(|attempt| {
-            !matches!(attempt.task, Task::RebootAll | Task::Replace | Task::ReplaceTwice(_))
-                && (attempt.from_second..=attempt.until_second).contains(&second)
+            !matches!(
+                attempt.task,
+                Task::RebootAll | Task::RollingPatch | Task::Replace | Task::ReplaceTwice(_)
+            ) && (attempt.from_second..=attempt.until_second).contains(&second)
         })
     }
 
@@ -159,9 +161,9 @@ impl Checker<'_> {
         ends.filter(|end| end.is_multiple_of(STEP_S)).map(sample).fold(f64::INFINITY, f64::min)
     }
 
-    /// Checks that nothing scales down during a series of reboots.
+    /// Checks that nothing scales down during a series.
     fn check_room(&self, attempt: &Attempt) -> Option<String> {
-        if attempt.task != Task::RebootAll {
+        if !matches!(attempt.task, Task::RebootAll | Task::RollingPatch) {
             return None;
         }
         let from_second = attempt.from_second + REMOVAL_S + self.shift.lag.as_secs() * 10;

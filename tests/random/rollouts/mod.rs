@@ -9,4 +9,5 @@ mod releases;
 mod run;
 mod series;
 mod shift;
+mod updates;
 mod verdicts;

@@ -1,6 +1,6 @@
 //! Lives through a shift in virtual time, and keeps what really happened.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
@@ -13,9 +13,10 @@ use dropscale::cluster::{
 use dropscale::control::worker::{RebootSeries, Replacement};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::release::ReleaseProgress;
-use dropscale::scaling::{Change, Deployment, Nonces, Operation, Scaler};
+use dropscale::scaling::{Change, Deployment, Nonces, Operation, RollingTask, Scaler};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
+use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shift::{Shift, Task};
@@ -77,6 +78,8 @@ pub struct Outcome {
     /// The seconds in which autoscaling started a removal.
     pub removal_seconds: Vec<u64>,
     pub violations: Vec<Violation>,
+    /// The IDs of the droplets that have got the patch.
+    pub patched: Vec<u64>,
 }
 
 impl Outcome {
@@ -126,6 +129,8 @@ struct Stage {
     is_strict: bool,
     started_at: Instant,
     outcome: Mutex<Outcome>,
+    /// The droplets with the patch, and for how many seconds each has served with it.
+    patched: Arc<Mutex<BTreeMap<u64, u64>>>,
 }
 
 pub fn run(shift: &Shift) -> Outcome {
@@ -148,7 +153,8 @@ pub fn run(shift: &Shift) -> Outcome {
         }
         let removal_seconds = stage.world.with(|world| removal_seconds(world));
         let violations = stage.world.with(|world| monitor.lock().unwrap().finish(world));
-        Outcome { removal_seconds, violations, ..stage.outcome.into_inner().unwrap() }
+        let patched = stage.patched.lock().unwrap().keys().copied().collect();
+        Outcome { removal_seconds, violations, patched, ..stage.outcome.into_inner().unwrap() }
     })
 }
 
@@ -174,6 +180,7 @@ impl Stage {
             is_strict: shift.is_strict,
             started_at: Instant::now(),
             outcome: Mutex::default(),
+            patched: Arc::default(),
         }
     }
 
@@ -185,7 +192,7 @@ impl Stage {
         self.outcome.lock().unwrap().said.push((self.second(), text.to_owned()));
     }
 
-    /// Records the truth, and starts and ends the surge.
+    /// Records the truth, and starts and ends the surge, and applies the patch.
     async fn watch(&self, shift: &Shift) {
         let mut surge = shift.surge;
         let mut calm_from_second = None;
@@ -200,6 +207,13 @@ impl Stage {
             }
             if calm_from_second.is_some_and(|second| tick.second >= second) {
                 self.world.with(|world| world.set_load_factor(1.0));
+            }
+            for (id, served_s) in self.patched.lock().unwrap().iter_mut() {
+                let share = shift.patch.failing_after(*served_s);
+                self.world.with(|world| world.set_error_share(*id, share));
+                if tick.serving.contains(id) {
+                    *served_s += TICK_S;
+                }
             }
             self.outcome.lock().unwrap().ticks.push(tick);
             sleep(Duration::from_secs(TICK_S)).await;
@@ -234,6 +248,7 @@ impl Stage {
             | Task::CostlyRelease => self.release(task).await,
             Task::Rollback => self.roll_back().await,
             Task::RebootAll => self.reboot_all().await,
+            Task::RollingPatch => self.roll_patch().await,
             Task::Update => self.update().await,
             Task::Replace => self.replace(Duration::ZERO).await,
             Task::ReplaceTwice(seconds) => {
@@ -320,6 +335,21 @@ impl Stage {
             Some(state) => Err(ReleaseError::Blocked(state.outcome.unwrap().text().to_owned())),
             None => Ok(()),
         }
+    }
+
+    async fn roll_patch(&self) -> Result<(), ReleaseError> {
+        let mut controller = self.controller();
+        let observation = controller.evaluate().await.unwrap().observation;
+        let mut batches = Vec::new();
+        for member in observation.members.iter().rev().filter(|member| member.serves()) {
+            let (id, patched) = (member.droplet.id, Arc::clone(&self.patched));
+            let install = move |_| {
+                patched.lock().unwrap().insert(id.0, 0);
+                sleep(Duration::from_secs(20)).map(|()| true).boxed()
+            };
+            batches.push(RollingTask { droplets: vec![id], run: Arc::new(install) });
+        }
+        controller.roll_series(&batches, Arc::new(|_| {})).await
     }
 
     async fn replace(&self, time_to_confirm: Duration) -> Result<(), ReleaseError> {

@@ -29,6 +29,8 @@ pub enum Task {
     Update,
     Rollback,
     RebootAll,
+    /// `run --rolling` with the shift's `patch`.
+    RollingPatch,
     /// Replaces the oldest clone.
     Replace,
     /// The same in two terminals. The second one confirms this many seconds later.
@@ -52,6 +54,23 @@ pub struct Surge {
     pub minutes: u32,
 }
 
+/// An update of the droplets that the health check does not see.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Patch {
+    /// The share of a droplet's requests that it breaks for good.
+    pub failing: f64,
+    /// The share that fails at first, which fades away within `warm_up_s`.
+    pub cold_failing: f64,
+    pub warm_up_s: u64,
+}
+
+impl Patch {
+    pub fn failing_after(self, served_s: u64) -> f64 {
+        let coldness = 1.0 - (served_s as f64 / self.warm_up_s.max(1) as f64).min(1.0);
+        self.failing.max(self.cold_failing * coldness)
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct Shift {
     pub seed: u64,
@@ -64,6 +83,8 @@ pub struct Shift {
     /// How late reads can be.
     pub lag: Duration,
     pub reports: Reports,
+    pub reports_responses: bool,
+    pub patch: Patch,
     pub ramps: Vec<Ramp>,
     pub surge: Option<Surge>,
     /// The fields of each of the scenario's `troubles`.
@@ -86,6 +107,8 @@ impl Shift {
             has_service: false,
             lag: Duration::ZERO,
             reports: Reports::default(),
+            reports_responses: true,
+            patch: Patch::default(),
             ramps: Vec::new(),
             surge: None,
             troubles: Vec::new(),
@@ -103,7 +126,10 @@ impl Shift {
     pub fn scenario(&self) -> Scenario {
         // A load balancer takes at most ten droplets by their IDs.
         let selection = if self.max < 10 { "" } else { ", tag = 'web'" };
-        let reports = self.reports.settings();
+        let mut reports = self.reports.settings();
+        if !self.reports_responses {
+            reports = reports.replace('{', "{ responses = 'missing',");
+        }
         let lag_s = self.reports.droplet_lag_s();
         let mut text = format!(
             "description = 'a shift'\n\
