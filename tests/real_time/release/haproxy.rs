@@ -59,6 +59,7 @@ struct Backend {
     is_on: bool,
     is_member: bool,
     is_broken: bool,
+    has_bad_update: bool,
     /// Of a hundred requests, how many the simulated processors have no time for.
     dropped_percent: f64,
 }
@@ -68,6 +69,7 @@ struct Shared {
     /// By the droplet's id. Each one keeps its position.
     backends: Mutex<BTreeMap<u64, Backend>>,
     is_over: AtomicBool,
+    is_update_bad: AtomicBool,
 }
 
 pub struct Proxy {
@@ -86,6 +88,7 @@ impl Proxy {
             folder: folder.to_owned(),
             backends: Mutex::default(),
             is_over: AtomicBool::new(false),
+            is_update_bad: AtomicBool::new(false),
         });
         let servers: Vec<SocketAddr> =
             (0..SERVERS).map(|position| shared.serve(position)).collect();
@@ -125,6 +128,12 @@ impl Proxy {
             })
         }));
         proxy
+    }
+
+    /// Chooses the update that each droplet gets while it is outside the load balancer. With a bad
+    /// one, it passes its health check, and fails every request.
+    pub fn set_update(&self, is_bad: bool) {
+        self.shared.is_update_bad.store(is_bad, Relaxed);
     }
 
     /// Returns how many requests have succeeded so far, and how many have got a server error.
@@ -191,7 +200,7 @@ impl Shared {
         })?;
         let is_dropped = ((number * 37 % 100 + 1) as f64) <= backend.dropped_percent;
         let is_faulty = backend.image == "faulty" && number.is_multiple_of(5);
-        let fails = backend.is_broken || is_faulty || is_dropped;
+        let fails = backend.is_broken || backend.has_bad_update || is_faulty || is_dropped;
         let status = if fails { 500 } else { 200 };
         stream
             .write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())
@@ -242,6 +251,9 @@ impl Shared {
             backend.is_on =
                 world.droplet(*id).is_ok_and(|droplet| droplet.is_ready(world.now_ms()));
             backend.is_broken = world.droplet(*id).is_ok_and(|droplet| droplet.answers_errors);
+            if !world.balancers()[0].members.contains_key(id) {
+                backend.has_bad_update = self.is_update_bad.load(Relaxed);
+            }
             let demand = world.droplet(*id).map_or(0.0, |droplet| droplet.machine.demand());
             backend.dropped_percent = 100.0 - 100.0 / demand.max(1.0);
             let is_member =

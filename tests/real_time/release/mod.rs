@@ -6,6 +6,7 @@ mod haproxy;
 mod late;
 mod named_rollback;
 mod real_requests;
+mod responses;
 mod script;
 pub mod site;
 mod snapshots;

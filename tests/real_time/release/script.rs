@@ -1,9 +1,9 @@
-//! A script updates one droplet after another beside the service, while clients send real requests.
+//! A script or a series updates one droplet after another beside the service, while clients send real requests.
 
 use dropscale::simulator::Flaw;
 
 use super::haproxy::{Proxy, TrafficClock};
-use super::site::{Ended, NAMES, Site, TIMING};
+use super::site::{Ended, NAMES, Running, Site, TIMING};
 use crate::poll;
 use crate::simulated_api::{Api, scenario};
 
@@ -45,18 +45,24 @@ fn wait_until_settled(site: &Site, droplets: usize) {
     });
 }
 
-#[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
-#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
-fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
+/// Returns a site that the service has scaled from two droplets to four.
+fn start_busy_site() -> (Site, Proxy, Running) {
     // Three droplets would still be too busy, and four are too busy to lose one.
     let site = Site { api: Api::of(&scenario(1, 0.9)), home: tempfile::tempdir().unwrap() };
     let timing = TIMING.replace("drain = 0", "drain = 3\nhealth = '15s'\nmetrics_window = '2s'");
     let names = NAMES.replace("load = 90.0", "load = 0.5");
     site.configure(&format!("{names}{POLICY}{timing}"));
     let proxy = Proxy::start(&site.api.world, &TrafficClock::new(), site.home.path());
-    let _service = site.start("auto --watch --every 1s");
+    let service = site.start("auto --watch --every 1s");
     wait_until_settled(&site, 4);
+    (site, proxy, service)
+}
+
+#[test]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
+    let (site, proxy, _service) = start_busy_site();
 
     let failure = update_each_droplet(&site, &proxy, Flaw::Dead).unwrap_err();
     assert_eq!(failure.says("base was not healthy").code, Some(1));
@@ -72,4 +78,35 @@ fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
     let (all, failed) = proxy.count();
     println!("{failed} of {all} requests failed");
     assert!(all > 500 && failed == 0);
+}
+
+#[test]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+fn a_series_stops_at_an_update_that_passes_the_health_check_while_the_service_scales() {
+    let (site, proxy, _service) = start_busy_site();
+
+    proxy.set_update(true);
+    let stopped = site.run("reboot --all --yes -o json", 1);
+    println!("{}", stopped.document["msg"]);
+    stopped.says("server errors rose from 0.0%").says("If the errors have another cause");
+    let broken = stopped.document["rebooted"].as_array().unwrap();
+    assert!(broken.len() <= 2 && count_working(&site) == 4, "{}", stopped.text);
+
+    proxy.set_update(false);
+    for name in broken.iter().map(|name| name.as_str().unwrap()) {
+        site.run(&format!("detach {name} --yes"), 0);
+        let (answered, _) = proxy.responses();
+        poll::until("further requests", || proxy.responses().0 > answered + 400.0);
+        site.run(&format!("attach {name} --yes"), 0);
+    }
+    let (_, errors_of_update) = proxy.responses();
+    let finished = site.run("reboot --all --yes -o json", 0);
+    println!("{}", finished.document["msg"]);
+
+    site.api.world.with(|world| world.set_load_factor(0.2));
+    wait_until_settled(&site, 2);
+    let (all, failed) = proxy.count();
+    println!("{failed} of {all} requests failed, {errors_of_update} of them before the repair");
+    assert!(failed > 0 && failed as f64 <= errors_of_update);
 }
