@@ -215,3 +215,51 @@ fn interrupted(run: &Run) -> OperationError {
     };
     OperationError::failed(FailureClass::Api, "interrupted").and(advice)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+    use std::time::Duration;
+
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::control::observe::MetricSelection;
+    use crate::control::scaling::Change;
+    use crate::control::scaling::run::Meanwhile;
+    use crate::control::scaling::tests::policy;
+    use crate::io::hook::{Processes, SharedSettings};
+    use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_operation_that_has_given_up_its_lock_only_reads_and_waits() {
+        let scenario =
+            Scenario::parse("description = 'a test'\nworkload.base = 40.0", "test").unwrap();
+        let clock =
+            Arc::new(TokioClock::starting_at(Timestamp::from_second(1_780_000_000).unwrap()));
+        let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
+        let cloud = Arc::new(SimulatedCloud::new(world, clock));
+        let spec = Arc::new(scenario.cluster_spec());
+        let observer = ClusterObserver::new(
+            cloud.clone(),
+            Arc::new(Processes),
+            SharedSettings::none(),
+            Arc::clone(&spec),
+            MetricSelection::default(),
+        );
+        let scaler =
+            ClusterScaler::new(cloud, spec, Arc::new(policy()), Arc::new(|| Nonce::new(1)));
+        let run = scaler.start(observer, Operation::requested(Change::Up(1)), Arc::new(|_| {}));
+
+        let base = run.lock_cluster().await.unwrap().0.base.unwrap();
+        let work = run.start();
+        work.tag("before", base).await.unwrap();
+        work.wait_on(base, Meanwhile::Unlock, ready(Ok(()))).await.unwrap();
+
+        assert!(work.check_lock().await.is_err() && work.tag("after", base).await.is_err());
+        assert!(!run.attempt(run.cloud.delete_tag("before")).await);
+        work.wait(Duration::from_secs(600)).await.unwrap();
+        let droplet = work.read_droplet(base).await.unwrap().unwrap();
+        assert!(droplet.has_tag("before") && !droplet.has_tag("after"));
+    }
+}

@@ -79,7 +79,7 @@ async fn repeat(
 
     work.note(format!("running {program}"));
     loop {
-        work.check_lock().await?;
+        work.check_lock_if_held().await?;
         let call = hooks.run_for(CloneCall::check(&work.run.settings, spec, droplet));
         match contact.attempt(async { call.await.result }).await {
             Ok(()) => return Ok(None),

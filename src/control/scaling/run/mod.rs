@@ -286,8 +286,29 @@ impl Run {
         (self.report)(&state);
     }
 
+    /// Fails once the operation has given up its lock, because another one may be running by now.
+    fn require_right_to_change(&self) -> Result<(), OperationError> {
+        if self.preemption.has_given_up_lock() {
+            let text = "internal error: a change was stopped, because the cluster is not locked";
+            return Err(OperationError::failed(FailureClass::Changed, text));
+        }
+        Ok(())
+    }
+
     /// Makes a change once. If it fails, a later clean-up repeats it.
     pub async fn attempt(&self, change: impl Future<Output = Result<(), CloudError>>) -> bool {
+        if let Err(error) = self.require_right_to_change() {
+            *lock(&self.ignored_error) = Some(error);
+            return false;
+        }
+        self.attempt_without_lock(change).await
+    }
+
+    /// Like [`Self::attempt`], for the reservation, which takes the place of the lock.
+    async fn attempt_without_lock(
+        &self,
+        change: impl Future<Output = Result<(), CloudError>>,
+    ) -> bool {
         let error = match timeout(self.spec.timing.attach, change).await {
             Ok(Ok(())) => return true,
             Ok(Err(error)) => OperationError::from(error),

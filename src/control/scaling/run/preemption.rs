@@ -139,7 +139,7 @@ impl Run {
 
         let mut is_written = true;
         for id in droplets {
-            is_written &= self.attempt(self.cloud.add_tag(&tag, id)).await;
+            is_written &= self.attempt_without_lock(self.cloud.add_tag(&tag, id)).await;
         }
         if is_written {
             self.delete_reservation_tags(Some(&tag)).await;
@@ -150,7 +150,7 @@ impl Run {
     pub async fn delete_reservation_tags(&self, except: Option<&String>) {
         let tags = lock(&self.preemption.reservation_tags).clone();
         for tag in tags.iter().filter(|tag| Some(*tag) != except) {
-            self.attempt(self.cloud.delete_tag(tag)).await;
+            self.attempt_without_lock(self.cloud.delete_tag(tag)).await;
             lock(&self.preemption.reservation_tags).retain(|other| other != tag);
         }
     }

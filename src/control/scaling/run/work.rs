@@ -124,8 +124,14 @@ impl DropletWork<'_> {
     }
 
     /// Call this right before each change. Fails if the lock is lost or may be lost before the
-    /// change has taken effect. An operation that has given up its lock only reads, and may go on.
+    /// change has taken effect, or if the operation has given it up.
     pub async fn check_lock(&self) -> Result<(), OperationError> {
+        self.run.require_right_to_change()?;
+        self.check_lock_if_held().await
+    }
+
+    /// Like [`Self::check_lock`], for reads and waits. They go on after the lock was given up.
+    pub async fn check_lock_if_held(&self) -> Result<(), OperationError> {
         match self.run.lease.get() {
             Some(lease) if !self.run.preemption.has_given_up_lock() => lease.check().await,
             _ => Ok(()),
@@ -156,7 +162,7 @@ impl DropletWork<'_> {
         let mut pause = self.run.spec.timing.step_poll;
         let mut retry = RetryPause::new(&self.run.spec.timing);
         loop {
-            self.check_lock().await?;
+            self.check_lock_if_held().await?;
             let is_last = Instant::now() >= deadline;
             let mut wait = pause.max(self.min_interval());
             match check(self.noting_delay(request()).await) {
@@ -248,6 +254,7 @@ impl DropletWork<'_> {
         &self,
         request: impl FnMut() -> A,
     ) -> Result<(), OperationError> {
+        self.run.require_right_to_change()?;
         let patience = self.run.patience(self.run.spec.timing.attach);
         self.poll(patience, request, |response| response.map(Some)).await.map(|_| ())
     }
@@ -280,7 +287,7 @@ impl DropletWork<'_> {
         let deadline = called_at + self.run.spec.timing.attach;
         let mut retry = RetryPause::new(&self.run.spec.timing);
         loop {
-            self.check_lock().await?;
+            self.check_lock_if_held().await?;
             let started_at = Instant::now();
             match self.noting_delay(self.observe(&mut reader.observer)).await {
                 Ok(observation) => {
@@ -351,7 +358,7 @@ impl DropletWork<'_> {
         let end = Instant::now() + duration;
         let mut event = pin!(event);
         while Instant::now() < end {
-            self.check_lock().await?;
+            self.check_lock_if_held().await?;
             let pause = (end - Instant::now()).min(LOCK_CHECK_INTERVAL);
             if timeout(pause, &mut event).await.is_ok() {
                 break;
