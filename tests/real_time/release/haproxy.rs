@@ -53,6 +53,7 @@ impl Clock for TrafficClock {
 
 /// The droplet behind a server.
 #[derive(Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 struct Backend {
     name: String,
     image: String,
