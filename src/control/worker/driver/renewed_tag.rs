@@ -61,7 +61,11 @@ pub(crate) struct RenewedTag {
 impl Driver<'_> {
     /// Returns a reservation that is not written yet.
     pub async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
-        let observation = self.read_current_droplets().await?;
+        let observation = loop {
+            if let Some(observation) = self.read_droplets().await? {
+                break observation;
+            }
+        };
         observation.require_known_tags().map_err(Refusal::from)?;
         let base = observation.require_base(&self.controller.spec).map_err(Refusal::from)?;
         let runner = self.controller.runner();

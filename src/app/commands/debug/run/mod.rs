@@ -129,11 +129,15 @@ pub async fn run(
         Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
         None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
+    let has_stopped = failure.is_some();
     let exit = report(&droplets, &results, failure, session, console)?;
 
     // Any command may have changed a droplet, but these two flags make that likely.
     let may_have_changed_files = args.rolling || args.stdin;
-    if may_have_changed_files && let Some(session) = session {
+    if may_have_changed_files
+        && !has_stopped
+        && let Some(session) = session
+    {
         note_new_clones(&results, &observation, session, console);
     }
     Ok(exit)
