@@ -201,6 +201,41 @@ async fn taking_the_suspect_out_is_no_all_clear() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_suspect_that_goes_on_to_fail_its_check_is_no_all_clear() {
+    let bench = site().await;
+    let crash = async |bench: &Bench, name| {
+        bench.wait_for_errors().await;
+        bench.by_hand(name, |world, id| world.set_unhealthy(id, true));
+    };
+    let ((end, updated), ()) = tokio::join!(bench.update(1, 0), crash(&bench, "web001"));
+    assert!(reason(&end).starts_with("web001 no longer passes its health check"), "{end:?}");
+    assert_eq!(updated, 1);
+
+    let bench = site_with_stale_snapshot().await;
+    let ((end, names), ()) = tokio::join!(bench.replace_first(), crash(&bench, "web004"));
+    assert!(reason(&end).starts_with("web004 no longer passes"), "{end:?}");
+    assert_eq!(names, ["web001", "web002", "web003", "web004"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_api_hides_no_errors_from_a_replacement() {
+    for outage in sample(2, [MINUTE * 8, MINUTE * 60]) {
+        let bench = site_with_stale_snapshot().await;
+        let fail = async {
+            while bench.names().len() < 4 || bench.has_lock() {
+                sleep(Duration::from_secs(1)).await;
+            }
+            sleep(MINUTE / 6).await;
+            bench.world.with(|world| world.set_outage(true));
+            sleep(outage).await;
+            bench.world.with(|world| world.set_outage(false));
+        };
+        let ((end, names), ()) = tokio::join!(bench.replace_first(), fail);
+        assert!(end.is_err() && names.contains(&"web001".to_owned()), "{end:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_command_for_one_droplet_fails_and_waits_for_that_without_the_lock() {
     for index in sample(4, 0..4) {
         let bench = site().await;

@@ -188,16 +188,15 @@ impl ResponseWatch {
         matches!(self.wait.rise, ErrorRise::Lasting(_))
     }
 
-    /// Describes the errors, if they had risen when the command was interrupted.
-    pub fn describe_interruption(&self, observation: &Observation) -> Option<Message> {
-        Some(self.describe_failure("", observation)?.after("interrupted, but "))
+    /// Adds the errors to the reason why the wait has ended early. Returns `None` unless they had risen.
+    pub fn describe_early_end(&self, why: &str, observation: &Observation) -> Option<Message> {
+        Some(self.describe_failure("", observation)?.after(&format!("{why}. Before that, ")))
     }
 
-    /// Says that a watched droplet has left, because the errors would fall with it even if it is broken.
+    /// Says that a watched droplet no longer serves, because the errors then fall even if it is broken.
     pub fn describe_departure(&self, observation: &Observation) -> Option<Message> {
         let mut droplets = self.steps.iter().flat_map(|step| &step.droplets);
-        let name = &droplets.find(|droplet| !gets_requests(droplet, observation))?.name;
-        let departure = format!("{name} was taken out or removed while dropscale waited for it");
+        let departure = droplets.find_map(|droplet| self.departure_of(droplet, observation))?;
         match self.shares() {
             Some(shares) => Some(
                 Message::new(departure).and(format!("Before that, {}", describe_shares(shares))),
@@ -212,6 +211,19 @@ impl ResponseWatch {
             ErrorRise::None => None,
             ErrorRise::Open(shares) | ErrorRise::Lasting(shares) => Some(shares),
         }
+    }
+
+    fn departure_of(&self, droplet: &Droplet, observation: &Observation) -> Option<String> {
+        let name = &droplet.name;
+        if !gets_requests(droplet, observation) {
+            return Some(format!("{name} was taken out or removed while dropscale waited for it"));
+        }
+        // Between two steps of a series, a failed check is otherwise left to the minimum.
+        let needs_health = self.shares().is_some() || self.occasion.adds_clone();
+        if needs_health && !outside::answers(droplet.id, observation) {
+            return Some(format!("{name} no longer passes its health check"));
+        }
+        None
     }
 
     fn store(&mut self, samples: Vec<Responses>) {

@@ -150,6 +150,7 @@ impl ClusterScaler {
             leftovers: Mutex::default(),
             failures: Mutex::default(),
             ignored_error: Mutex::default(),
+            interruption: Mutex::default(),
             state: Mutex::new(state),
             report,
             record_output: self.record_output.clone(),
@@ -203,6 +204,9 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
 }
 
 fn interrupted(run: &Run) -> OperationError {
+    if let Some(message) = lock(&run.interruption).take() {
+        return OperationError::failed(FailureClass::Health, message);
+    }
     let advice = if run.operation.kind().is_scaling {
         HOW_TO_FINISH
     } else if run.preemption.has_given_up_lock() {

@@ -47,7 +47,11 @@ async fn wait_for_result(
 ) -> Result<Option<String>, OperationError> {
     let result = loop {
         match read(watch, work, observation).await {
-            Reading::Waiting(text) => work.note(text),
+            Reading::Waiting(text) => {
+                work.note(text);
+                *lock(&work.run.interruption) =
+                    watch.describe_early_end("interrupted", observation);
+            }
             Reading::Fine => break Ok(None),
             Reading::Unknown(remark) => break Ok(Some(remark)),
             Reading::Failed(text) => break Err(OperationError::failed(FailureClass::Health, text)),

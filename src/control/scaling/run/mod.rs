@@ -39,6 +39,7 @@ use crate::model::cluster::{
     Observation, OperationTag, Reservation, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
+use crate::util::message::Message;
 
 /// How long a retried operation keeps repeating a step, in multiples of `step_poll`.
 const RETRY_POLLS: u32 = 2;
@@ -129,6 +130,8 @@ pub struct Run {
     pub failures: Mutex<Vec<FailedWork>>,
     /// The last error of a change that the operation has left to a later clean-up.
     pub ignored_error: Mutex<Option<OperationError>>,
+    /// What to report in place of the usual advice, if the operation is interrupted now.
+    pub interruption: Mutex<Option<Message>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
     pub record_output: Option<OutputRecorder>,

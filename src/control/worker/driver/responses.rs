@@ -17,8 +17,8 @@ impl Driver<'_> {
         }
 
         let end = Box::pin(self.wait_for_responses(watch, &observation)).await;
-        if end == Err(DriverError::Stopped)
-            && let Some(message) = watch.describe_interruption(&observation)
+        if let Err(error @ (DriverError::Stopped | DriverError::GaveUp(_))) = &end
+            && let Some(message) = watch.describe_early_end(&error.describe(), &observation)
         {
             return Err(DriverError::ErrorsRose(message));
         }
@@ -30,35 +30,53 @@ impl Driver<'_> {
         watch: &mut ResponseWatch,
         observation: &Observation,
     ) -> Result<(), DriverError> {
-        let timing = self.controller.spec.timing.clone();
         let mut has_waited = false;
-        let result = loop {
-            let read = watch.read(&self.controller.observer, observation, &timing);
-            match unless_stopped(&self.stop, read).await? {
+        loop {
+            let mut reading = self.read_responses(watch, observation).await?;
+            if reading == Reading::Fine && has_waited {
+                self.require_still_serving(watch).await?;
+            }
+            // If the whole API fails, this waits for its return. The responses are then known again.
+            if matches!(reading, Reading::Unknown(_)) {
+                self.require_still_serving(watch).await?;
+                reading = self.read_responses(watch, observation).await?;
+            }
+
+            match reading {
+                Reading::Fine => return Ok(()),
+                Reading::Unknown(remark) => {
+                    self.remark(&start_sentence(&remark, Some(observation)));
+                    return Ok(());
+                }
+                Reading::Failed(message) => return Err(DriverError::ErrorsRose(message)),
                 Reading::Waiting(text) => {
                     // The share of errors changes with each sample, which is no reason to repeat it.
                     let topic = if watch.shares().is_some() { "errors" } else { "responses" };
                     self.report_once(topic, &start_sentence(&text, Some(observation)));
                 }
-                Reading::Fine => break Ok(()),
-                Reading::Unknown(remark) => {
-                    self.remark(&start_sentence(&remark, Some(observation)));
-                    break Ok(());
-                }
-                Reading::Failed(message) => break Err(DriverError::ErrorsRose(message)),
             }
-            self.sleep(ResponseWatch::interval(&timing)).await?;
+            self.sleep(ResponseWatch::interval(&self.controller.spec.timing)).await?;
             has_waited = true;
-        };
-
-        if has_waited {
-            self.require_still_serving(watch).await?;
         }
-        result
+    }
+
+    async fn read_responses(
+        &mut self,
+        watch: &mut ResponseWatch,
+        observation: &Observation,
+    ) -> Result<Reading, DriverError> {
+        let timing = &self.controller.spec.timing;
+        unless_stopped(&self.stop, watch.read(&self.controller.observer, observation, timing)).await
     }
 
     async fn require_still_serving(&mut self, watch: &ResponseWatch) -> Result<(), DriverError> {
-        let current = self.read_current_droplets().await?;
+        let current = loop {
+            let request = Box::pin(self.controller.observer.read_with_health_if_possible());
+            let read = unless_stopped(&self.stop, request).await?;
+            if let Some(current) = self.accept(read).await? {
+                break current;
+            }
+        };
         match watch.describe_departure(&current) {
             None => Ok(()),
             Some(message) if watch.shares().is_some() => Err(DriverError::ErrorsRose(message)),
