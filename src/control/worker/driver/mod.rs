@@ -297,15 +297,6 @@ impl<'a> Driver<'a> {
         self.accept(read).await
     }
 
-    /// Repeats [`Self::read_droplets`] until it has a result.
-    pub async fn read_current_droplets(&mut self) -> Result<Arc<Observation>, DriverError> {
-        loop {
-            if let Some(observation) = self.read_droplets().await? {
-                return Ok(observation);
-            }
-        }
-    }
-
     /// Stores a current observation. Otherwise, waits for the next attempt and returns `None`.
     async fn accept(
         &mut self,

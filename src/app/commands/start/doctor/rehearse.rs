@@ -145,6 +145,9 @@ fn preview(
     let plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED);
     let mut plan =
         plan.map_err(|refusal| crate::app::commands::scaling::scale::refuse(refusal, evaluation))?;
+    if observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http) {
+        plan.add_reservation();
+    }
     if let Ok(intake) = observation.require_intake(spec) {
         plan.requests.extend(removal_requests("<clone>", intake));
     }
@@ -182,7 +185,9 @@ async fn rehearse(
     let addition = Operation { change: Change::Up(1), origin: Origin::Program };
     let added = operator.scale(addition, evaluation).await?;
     let addition_code = operator.failure_code();
-    let suspicion = test_clone(operator, &added).await;
+    let has_responses =
+        evaluation.observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+    let suspicion = if has_responses { test_clone(operator, &added).await } else { None };
     console.board(|board| {
         let result = if suspicion.is_some() { None } else { added.outcome.as_ref() };
         board.conclude_step(steps::end_of(result), outcome(&added).to_owned());
@@ -239,8 +244,9 @@ async fn test_clone(operator: &mut Operator<'_>, addition: &OperationState) -> O
         return None;
     }
     let test = async |driver: &mut Driver<'_>| {
-        driver.read_current_droplets().await?;
-        driver.watch_responses(&mut ResponseWatch::new(Occasion::Rehearsal), addition).await
+        let mut watch = ResponseWatch::new(Occasion::Rehearsal);
+        let reservation = driver.prepare_reservation().await?;
+        reservation.during(driver.watch_responses(&mut watch, addition)).await
     };
     operator.drive(None, "interrupted", test).await.err()?.message
 }
