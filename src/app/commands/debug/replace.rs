@@ -111,6 +111,10 @@ fn report(
     let text = message.to_string();
 
     if console.is_live() {
+        // The last step has succeeded, although the replacement has not.
+        if replacement.is_undone() {
+            console.board(|board| board.end_step(StepEnd::Done));
+        }
         let end = match exit {
             Exit::Done => StepEnd::Done,
             Exit::Refused => StepEnd::Incomplete,

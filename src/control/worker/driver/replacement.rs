@@ -80,6 +80,10 @@ impl Replacement {
         self.fate == Fate::Removed
     }
 
+    pub(crate) fn is_undone(&self) -> bool {
+        self.fate == Fate::Preferred
+    }
+
     /// Refuses if the person has confirmed the deletion of a clone that was out, and it no longer is.
     fn require_still_out(&mut self, clone: &Droplet) -> Result<(), DriverError> {
         if !self.may_end_protection || clone.has_tag(DETACHED_TAG) {
@@ -120,7 +124,7 @@ impl Replacement {
             }
             (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
             (None, true) if self.only_deletes => return format!("{old} was deleted").into(),
-            (None, false) if self.fate == Fate::Preferred => {
+            (None, false) if self.is_undone() => {
                 return format!("{old} stays, and the new clone was removed again").into();
             }
             (None, false) if self.has_ended_protection => {
