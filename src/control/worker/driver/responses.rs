@@ -33,11 +33,9 @@ impl Driver<'_> {
         let mut has_waited = false;
         loop {
             let mut reading = self.read_responses(watch, observation).await?;
-            if reading == Reading::Fine && has_waited {
-                self.require_still_serving(watch).await?;
-            }
-            // If the whole API fails, this waits for its return. The responses are then known again.
-            if matches!(reading, Reading::Unknown(_)) {
+            let may_be_outdated = has_waited && reading == Reading::Fine;
+            if may_be_outdated || matches!(reading, Reading::Unknown(_)) {
+                // This outlasts an outage of the API, after which there are further samples.
                 self.require_still_serving(watch).await?;
                 reading = self.read_responses(watch, observation).await?;
             }
