@@ -386,13 +386,14 @@ impl World {
     }
 
     pub fn power_on(&mut self, id: u64) -> Result<Action, ApiError> {
-        self.idle_droplet(id)?;
-        let duration_ms = ms(self.scenario.boot.shutdown);
-        let active_at_ms = self.now_ms + duration_ms;
-        let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
-        if droplet.state != State::Off {
+        if self.idle_droplet(id)?.state != State::Off {
             return Err(ApiError::unprocessable("Droplet is already powered on."));
         }
+
+        let hangs = self.lasting.catch_power_on(id);
+        let duration_ms = if hangs { ENDLESS_MS } else { ms(self.scenario.boot.shutdown) };
+        let active_at_ms = self.now_ms + duration_ms;
+        let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
         droplet.state = State::PoweringOn { active_at_ms };
         let action = self.add_action(id, "power_on", Some(duration_ms));
         self.update_droplets();

@@ -6,7 +6,7 @@ use crate::simulator::http::required_scopes;
 use crate::simulator::request_kind::{RequestKind, named_droplet};
 use crate::simulator::{ApiError, Call};
 
-/// The duration of a creation or a shutdown that hangs. No test runs for this long.
+/// The duration of a creation, a shutdown or a power-on that hangs. No test runs for this long.
 pub(super) const ENDLESS_MS: i64 = 365 * 86_400_000;
 
 /// A fault that affects every request that it can. A number is the ID of a droplet.
@@ -24,6 +24,8 @@ pub enum LastingFault {
     Locked(u64),
     /// The next shutdown of the droplet does not finish, and blocks its deletion.
     EndlessShutdown(u64),
+    /// The next power-on of the droplet does not finish, so the droplet stays off.
+    EndlessPowerOn(u64),
     /// The next droplet that is created stays `new`.
     OneCreationHangs,
     /// All droplets that are created stay `new`.
@@ -34,7 +36,7 @@ pub enum LastingFault {
 #[derive(Debug, Default)]
 pub(super) struct LastingFaults {
     faults: Vec<LastingFault>,
-    /// The droplets whose creation or shutdown hangs.
+    /// The droplets whose creation, shutdown or power-on hangs.
     hanging: Vec<u64>,
 }
 
@@ -56,7 +58,16 @@ impl LastingFaults {
 
     /// Returns true if the shutdown of this droplet hangs, and remembers that.
     pub fn catch_shutdown(&mut self, id: u64) -> bool {
-        let hangs = self.faults.contains(&LastingFault::EndlessShutdown(id));
+        self.catch(&LastingFault::EndlessShutdown(id), id)
+    }
+
+    /// Returns true if the power-on of this droplet hangs, and remembers that.
+    pub fn catch_power_on(&mut self, id: u64) -> bool {
+        self.catch(&LastingFault::EndlessPowerOn(id), id)
+    }
+
+    fn catch(&mut self, fault: &LastingFault, id: u64) -> bool {
+        let hangs = self.faults.contains(fault);
         if hangs {
             self.hanging.push(id);
         }
@@ -70,7 +81,7 @@ impl World {
         self.lasting.faults.push(fault);
     }
 
-    /// Ends all lasting faults. Creations and shutdowns that hang finish at once.
+    /// Ends all lasting faults. The actions that hang finish at once.
     #[doc(hidden)]
     pub fn end_lasting_faults(&mut self) {
         let now_ms = self.now_ms;
@@ -79,7 +90,8 @@ impl World {
             match &mut droplet.state {
                 State::New { active_at_ms } => *active_at_ms = Some(now_ms),
                 State::ShuttingDown { off_at_ms } => *off_at_ms = now_ms,
-                State::Active | State::Off | State::PoweringOn { .. } => {}
+                State::PoweringOn { active_at_ms } => *active_at_ms = now_ms,
+                State::Active | State::Off => {}
             }
             for action in self.actions.iter_mut().filter(|action| action.droplet == id) {
                 action.completed_at_ms = action.completed_at_ms.map(|at_ms| at_ms.min(now_ms));
@@ -89,7 +101,7 @@ impl World {
         self.update_members();
     }
 
-    /// Returns the droplets whose creation or shutdown hangs.
+    /// Returns the droplets whose creation, shutdown or power-on hangs.
     #[doc(hidden)]
     pub fn hanging_droplets(&self) -> &[u64] {
         &self.lasting.hanging

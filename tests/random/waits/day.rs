@@ -100,11 +100,10 @@ impl Day {
         let tag = if self.selects_by_tag { "load_balancer.tag = 'serving'" } else { "" };
         let is_new_clone_dead = self.wish == Wish::Up && self.fate == Fate::Dead;
         let sick_share = if is_new_clone_dead { "1.0" } else { "0.0" };
-        let power_on_time = if self.fate == Fate::StaysOff { "3h" } else { "10s" };
         format!(
             "{tag}
              load_balancer.healthy_after = '{}s'
-             boot = {{ time = '{}s', sick = {sick_share}, shutdown = '{power_on_time}' }}
+             boot = {{ time = '{}s', sick = {sick_share}, shutdown = '10s' }}
              metrics = {{ step = '2m', lag = '{}s' }}
              consistency.lag = '{}s'",
             self.healthy_after_s,

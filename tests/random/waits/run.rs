@@ -12,7 +12,7 @@ use dropscale::control::worker::{ClusterSetup, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::release::Deployment;
 use dropscale::scaling::Phase;
-use dropscale::simulator::{Call, Droplet, Flaw, State, World};
+use dropscale::simulator::{Call, Droplet, Flaw, LastingFault, State, World};
 use dropscale::worker::ReleaseError;
 use tokio::time::{sleep, timeout};
 
@@ -157,6 +157,9 @@ fn take_away(day: &Day, subject: u64, world: &mut World) {
         Wish::Attach => world.detach_by_hand(subject),
         Wish::PowerOn => assert!(world.power_off(subject)),
         _ => {}
+    }
+    if day.fate == Fate::StaysOff {
+        world.start_lasting_fault(LastingFault::EndlessPowerOn(subject));
     }
 }
 
