@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use dropscale::cluster::DropletId;
 use dropscale::control::scaling::{Change, Outcome, Selection};
-use dropscale::control::worker::EventKind;
+use dropscale::control::worker::{AppState, EventKind};
 use dropscale::simulator::{ApiError, ApiFault, Traffic, World};
 use fastrand::Rng;
+use tokio::sync::watch;
 
 use super::checker::{self, Tally};
 use super::frames::Frames;
@@ -157,6 +158,8 @@ struct Run {
     truth: Truth,
     shared: Arc<Mutex<Shared>>,
     monitor: Arc<Mutex<Monitor>>,
+    /// An operation that a stop interrupts fails a moment after the stop.
+    stopped_services: Vec<watch::Receiver<Arc<AppState>>>,
 }
 
 impl Run {
@@ -187,7 +190,7 @@ impl Run {
         });
         let truth = Truth { night: [start, start + NIGHT_TICKS * TICK_S], max, ..Truth::default() };
         let monitor = night.world.with(|world| Monitor::install(world, &night.cluster));
-        Self { night, rng, truth, shared, monitor }
+        Self { night, rng, truth, shared, monitor, stopped_services: Vec::new() }
     }
 
     async fn play(self, events: Vec<Event>) -> (Truth, Morning, Vec<Event>) {
@@ -208,7 +211,9 @@ impl Run {
             self.apply(current.map(|it| it.trouble).collect(), at).await;
 
             tokio::time::sleep(Duration::from_secs(TICK_S.unsigned_abs())).await;
-            self.note_failed_operations();
+            if let Some(state) = self.service_state() {
+                note_failed_operations(&mut self.truth, &state.borrow());
+            }
             after_tick(tick);
             if let Some((_, recorder)) = &self.night.service
                 && tick % 30 == 0
@@ -216,12 +221,15 @@ impl Run {
                 recorder.flush(MINUTE);
             }
         }
-        self.night.stop_service().await;
+        self.stop_service().await;
         self.night.world.with(|world| self.truth.note_droplets(self.truth.night[1], world));
         self.truth.violations =
             self.night.world.with(|world| self.monitor.lock().unwrap().finish(world));
         self.night.world.with(World::clear_injection);
         let morning = self.night.morning().await;
+        for state in &self.stopped_services {
+            note_failed_operations(&mut self.truth, &state.borrow());
+        }
         self.truth.traffic.clone_from(&self.shared.lock().unwrap().traffic);
         (self.truth, morning, events)
     }
@@ -268,7 +276,7 @@ impl Run {
     async fn apply(&mut self, troubles: Vec<Trouble>, at: i64) {
         let is_stopped = troubles.contains(&Trouble::ServiceStopped);
         if is_stopped {
-            self.night.stop_service().await;
+            self.stop_service().await;
         } else if self.night.service.is_none() {
             self.night.start_service(&format!("run{at}"));
         }
@@ -285,17 +293,24 @@ impl Run {
         self.shared.lock().unwrap().troubles = troubles;
     }
 
-    fn note_failed_operations(&mut self) {
-        let Some((handle, _)) = &self.night.service else { return };
-        for event in handle.state.borrow().clusters[0].events.iter() {
-            if let EventKind::OperationEnded { kind, outcome, .. } = &event.kind
-                && !outcome.is_done()
-                && !matches!(outcome, Outcome::Refused(_))
-            {
-                self.truth
-                    .failed_operations
-                    .insert((event.at.as_second(), kind.name.to_lowercase()));
-            }
+    fn service_state(&self) -> Option<watch::Receiver<Arc<AppState>>> {
+        let (handle, _) = self.night.service.as_ref()?;
+        Some(handle.state.clone())
+    }
+
+    async fn stop_service(&mut self) {
+        self.stopped_services.extend(self.service_state());
+        self.night.stop_service().await;
+    }
+}
+
+fn note_failed_operations(truth: &mut Truth, state: &AppState) {
+    for event in state.clusters[0].events.iter() {
+        if let EventKind::OperationEnded { kind, outcome, .. } = &event.kind
+            && !outcome.is_done()
+            && !matches!(outcome, Outcome::Refused(_))
+        {
+            truth.failed_operations.insert((event.at.as_second(), kind.name.to_lowercase()));
         }
     }
 }
@@ -383,9 +398,10 @@ async fn the_checker_finds_false_sentences_and_missing_incidents() {
 
 #[test]
 fn headlines_are_true_on_random_nights() {
-    // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick.
-    let rare = [1615, 1841, 1872];
-    check_nights(sample(123, (0..120).chain(rare)));
+    // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick,
+    // and the end of the night interrupts an `attach`.
+    let rare = [1615, 1841, 1872, 331];
+    check_nights(sample(124, (0..120).chain(rare)));
 }
 
 #[test]
