@@ -202,7 +202,8 @@ impl Checker<'_> {
 
         let is_steady =
             after[..=onset].windows(2).all(|it| request_rate(it) <= least_rate * STEADY);
-        is_steady && !before.iter().any(|tick| tick.is_overloaded)
+        let has_detach = after[..=onset].windows(2).any(|it| self.is_detach(&it[0], &it[1]));
+        is_steady && !has_detach && !before.iter().any(|tick| tick.is_overloaded)
     }
 
     fn is_avoidably_overloaded(&self, minute: u64) -> bool {

@@ -113,6 +113,9 @@ impl fmt::Display for Outcome {
                 format!("[{count} serve, work for {demand:.2}, {failed_requests:.0} failed]");
             lines.push((*second, text));
         }
+        for second in &self.removal_seconds {
+            lines.push((*second, "[autoscaling scales down]".to_owned()));
+        }
         lines.sort_by_key(|(second, _)| *second);
         for (second, text) in lines {
             writeln!(f, "{:3}m {:02}s {text}", second / 60, second % 60)?;
