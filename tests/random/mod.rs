@@ -6,6 +6,7 @@ pub mod advice;
 mod broken_promises;
 mod faults;
 mod incidents;
+mod known_limits;
 mod monitor;
 mod promises;
 mod rollouts;

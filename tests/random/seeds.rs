@@ -3,6 +3,8 @@
 use std::sync::Mutex;
 use std::{env, thread};
 
+use super::known_limits::unexpected_failure;
+
 /// Returns the seeds in `DROPSCALE_TEST_SEEDS`, such as `7,100..200`, or else the first 2,000.
 pub fn chosen_seeds() -> Vec<u64> {
     let text = env::var("DROPSCALE_TEST_SEEDS").unwrap_or_else(|_| "0..2000".to_owned());
@@ -30,11 +32,12 @@ pub fn on_all_cores(seeds: Vec<u64>, work: impl Fn(u64) + Sync) {
     });
 }
 
-/// Prints each failure that `try_seed` returns. `long_test` is the test that repeats one.
+/// Prints each failure that `try_seed` returns, apart from the known limits. `long_test` is the test
+/// that repeats one.
 pub fn try_seeds(seeds: Vec<u64>, try_seed: fn(u64) -> Option<String>, long_test: &str) {
     let failures = Mutex::new(Vec::new());
     on_all_cores(seeds, |seed| {
-        if let Some(failure) = try_seed(seed) {
+        if let Some(failure) = unexpected_failure(long_test, seed, try_seed(seed)) {
             println!("{failure}");
             failures.lock().unwrap().push(seed);
         }

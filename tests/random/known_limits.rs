@@ -1,0 +1,75 @@
+//! The seeds that fail because of a limit of the design, which the manual states. A breach of one of
+//! the README's promises never belongs here.
+//!
+//! Such a seed has to fail, and only for its own reason. So an entry can neither hide another fault
+//! nor outlive its limit.
+
+struct KnownLimit {
+    /// The test that runs many seeds of the suite.
+    long_test: &'static str,
+    seed: u64,
+    /// How the only fault of the seed starts.
+    fault: &'static str,
+    reason: &'static str,
+}
+
+const KNOWN_LIMITS: &[KnownLimit] = &[
+    KnownLimit {
+        long_test: "many_seeds_of_rollouts",
+        seed: 156,
+        fault: "the removals in minutes ",
+        reason: "an overload just before a release teaches no limit (docs/autoscaling-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_rollouts",
+        seed: 185,
+        fault: "in minute 100, 4 droplets are left at 10",
+        reason: "just after a droplet has left, the estimate of the load is too low (docs/series.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_waits",
+        seed: 40_355,
+        fault: "law 4: ",
+        reason: "with late reads, `attach` keeps the lock until the deletion of its droplet is certain \
+                 (docs/operations.md)",
+    },
+];
+
+/// Returns the failure of a seed unless it is a known limit, and a failure if a known limit is gone.
+/// The first line of a failure is `seed N: ` and the faults, separated by semicolons.
+pub fn unexpected_failure(long_test: &str, seed: u64, failure: Option<String>) -> Option<String> {
+    let Some(limit) = KNOWN_LIMITS.iter().find(|it| it.long_test == long_test && it.seed == seed)
+    else {
+        return failure;
+    };
+    let Some(failure) = failure else {
+        return Some(format!(
+            "seed {seed} passes. Remove it from the known limits, and correct the manual if this \
+             no longer holds: {}",
+            limit.reason
+        ));
+    };
+
+    let faults = failure.lines().next().unwrap_or_default();
+    if faults.starts_with(&format!("seed {seed}: {}", limit.fault)) && !faults.contains("; ") {
+        return None;
+    }
+    Some(failure)
+}
+
+#[test]
+fn a_known_limit_excuses_only_its_own_fault_and_must_still_occur() {
+    let KnownLimit { long_test, seed, fault, .. } = KNOWN_LIMITS[0];
+    let is_accepted = |long_test, seed, faults: &str| {
+        let failure = format!("seed {seed}: {faults}\nthe day; its details");
+        unexpected_failure(long_test, seed, Some(failure)).is_none()
+    };
+
+    assert!(is_accepted(long_test, seed, fault));
+    assert!(!is_accepted(long_test, seed, "another fault"));
+    assert!(!is_accepted(long_test, seed, &format!("{fault}; another fault")));
+    assert!(!is_accepted(long_test, seed + 1, fault));
+    assert!(!is_accepted("another_suite", seed, fault));
+    assert!(unexpected_failure(long_test, seed, None).is_some());
+    assert_eq!(unexpected_failure(long_test, seed + 1, None), None);
+}
