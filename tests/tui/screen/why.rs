@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{
-    DropletStatus, Metric, Observation, RecordedReason, Responses, Sample, ScalingRecord, Series,
+    DropletStatus, Metric, Observation, Reading, RecordedReason, Responses, Sample, ScalingRecord,
+    Series,
 };
 use dropscale::findings::findings;
 use dropscale::policy::{Decision, Forecast, ForecastMode, decide};
@@ -160,8 +161,17 @@ fn a_forecast_that_is_not_in_use_says_why() {
     });
     screen.expect("not in use");
     screen.expect("no sample shows what a request costs");
-    screen.update_observation(|seen| seen.requests = Arc::default());
+    screen.update_observation(|seen| {
+        seen.requests = Arc::default();
+        seen.cluster_readings.remove(&Metric::Errors);
+    });
     screen.expect("no requests were reported");
+
+    // The first sample of a new load balancer is too young for the forecast.
+    screen.update_observation(|seen| {
+        seen.cluster_readings.insert(Metric::Errors, Reading { value: 0.0, at: seen.at });
+    });
+    screen.expect("no sample shows what a request costs");
 }
 
 #[test]

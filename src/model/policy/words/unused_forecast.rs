@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::cluster::Observation;
+use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::rule::forecast::can_be_forecast;
 use crate::model::policy::{Decision, ForecastMode, Policy};
 
@@ -24,11 +24,12 @@ impl UnusedForecast {
         if !policy.targets.keys().any(|metric| can_be_forecast(*metric)) {
             return Some(Self::WithoutTarget);
         }
-        Some(if observation.requests.is_empty() {
-            Self::UnknownRequests
-        } else {
-            Self::UnknownCost
-        })
+        // The forecast leaves out the newest sample, which can be the only one of a new load balancer.
+        let has_responses = observation.cluster_reading(Metric::Errors).is_some();
+        if observation.requests.is_empty() && !has_responses {
+            return Some(Self::UnknownRequests);
+        }
+        Some(Self::UnknownCost)
     }
 }
 
