@@ -3,6 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use dropscale::cluster::{Nonce, OperationTag};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -41,6 +42,21 @@ fn auto_scales_up_under_load() {
     let (code, document, _) = quick(&cloud, &["auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(false)), "it cools down");
     assert_eq!(cloud.droplets().len(), 3);
+}
+
+#[test]
+fn auto_gives_no_advice_on_the_operation_that_it_has_finished() {
+    for tag in sample(2, [OperationTag::pending, OperationTag::draining]) {
+        let (cloud, home) = (Api::new(2, 0.25), tempfile::tempdir().unwrap());
+        let at = Timestamp::now() - SignedDuration::from_mins(1);
+        cloud.tag("web002", &tag(&OperationTag { at, nonce: Nonce::new(1) }));
+
+        let config = quick_config(home.path(), AMPLE_TIME);
+        let arguments = ["--config", &config, "auto", "-o", "text"];
+        let output = program(home.path(), &cloud.url, &arguments).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(text.contains("done: ") && !text.contains("doctor --fix"), "{text}");
+    }
 }
 
 #[test]

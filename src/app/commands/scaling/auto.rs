@@ -11,6 +11,7 @@ use crate::app::program::auto::AutoResult;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::{self, DropletHistory, StatusValues};
+use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::control::worker::{Autoscaling, ClusterController, Evaluation};
 use crate::model::policy::Refusal;
@@ -33,13 +34,13 @@ struct AutoRun {
 impl AutoRun {
     /// Runs the operation that is due, or plans it if nothing may be changed.
     async fn new(
-        evaluation: Evaluation,
+        mut evaluation: Evaluation,
         controller: ClusterController,
         session: &Session,
         console: Console,
     ) -> Result<Self, Failure> {
         let (samples, _) = controller.history();
-        let history = samples.droplets().clone();
+        let mut history = samples.droplets().clone();
         if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
             let result = AutoResult::plan(&evaluation, session.spec(), refusal);
             let exit = match &result {
@@ -61,6 +62,17 @@ impl AutoRun {
             return Ok(Self { evaluation, history, result: AutoResult::NoChange, exit });
         };
         let exit = operator.exit_code(&operation);
+
+        // Scripts get the status on which the decision was based. A person would be advised to finish
+        // what is finished by now.
+        let has_recovered = operation.kind.id().is_recovery() && exit == Exit::Done;
+        if has_recovered
+            && console.format == OutputFormat::Text
+            && let Some(current) = evaluate_again(&mut operator).await
+        {
+            evaluation = current;
+            history = operator.controller.history().0.droplets().clone();
+        }
         Ok(Self { evaluation, history, result: AutoResult::Operation(Box::new(operation)), exit })
     }
 
@@ -79,6 +91,15 @@ impl AutoRun {
     fn text(&self, session: &Session, console: Console) -> String {
         let status = text::status(self.status(session), console.style);
         format!("{status}{}", describe(&self.result, console))
+    }
+}
+
+/// Returns `None` after an error or a signal, because neither changes the result of the run.
+async fn evaluate_again(operator: &mut Operator<'_>) -> Option<Evaluation> {
+    tokio::select! {
+        biased;
+        () = operator.signals.receive() => None,
+        evaluation = operator.controller.evaluate() => evaluation.ok(),
     }
 }
 
