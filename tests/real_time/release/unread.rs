@@ -3,11 +3,10 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use dropscale::cluster::{Lock, Nonce};
 use dropscale::simulator::{ApiError, ApiFault, Flaw};
-use jiff::Timestamp;
 
 use super::site::{NAMES, Site, TIMING};
+use crate::simulated_api::scenario;
 
 #[test]
 fn the_commands_say_why_a_release_is_blocked() {
@@ -35,34 +34,38 @@ fn the_commands_say_why_a_release_is_blocked() {
     assert_eq!(site.versions(), ["snap"]);
 }
 
+/// The API tells the client to wait, so that the limiter holds the poll back on a machine of any speed.
 #[test]
 #[ignore = "waits for the rate limiter"]
 fn a_health_poll_that_the_rate_limiter_holds_back_rejects_no_version() {
-    let (mut account, (sender, receiver)) =
-        (crate::simulated_api::scenario(1, 0.4), mpsc::channel());
-    account.load_balancer.healthy_after = Duration::from_secs(28);
+    const PAUSE_S: u64 = 25;
+
+    let mut account = scenario(1, 0.4);
+    account.load_balancer.healthy_after = Duration::from_secs(2);
     let site = Site::unconfigured(account);
-    site.configure(&format!("{NAMES}{}health = '30s'\n", TIMING.replace("500ms", "100ms")));
-    // Waiting for this lock takes most of the minute's requests. The health polls of the new
-    // droplet take the rest.
-    let lock = Lock::new(Timestamp::now(), Nonce::new(1)).tag("web");
+    site.configure(&format!("{NAMES}{TIMING}health = '5s'\n"));
+
+    let (sender, refused_polls) = mpsc::channel();
+    let mut has_joined = false;
+    let mut sender = Some(sender);
     site.api.world.with(|world| {
-        let base = world.droplets().find(|droplet| droplet.name == "base").unwrap().id;
         world.add_snapshot("a", Flaw::None);
-        world.create_tag(&lock).unwrap();
-        world.tag_droplet(&lock, base).unwrap();
-        world.before_each_call(move |call, _| sender.send(call.number).unwrap());
+        world.inject(move |call| {
+            has_joined |= call.method == "POST" && call.path.starts_with("/v2/load_balancers/");
+            if has_joined
+                && call.path.contains("health_checks")
+                && let Some(sender) = sender.take()
+            {
+                sender.send(()).unwrap();
+                return ApiFault::Error(ApiError::rate_limited(Some(PAUSE_S)));
+            }
+            ApiFault::None
+        });
     });
-    let deploy = site.start("deploy a --yes");
-    receiver.iter().find(|number| *number >= 115);
-    site.api.world.with(|world| drop(world.delete_tag(&lock)));
-    let ended = deploy.end();
-    assert_eq!(ended.code, Some(0), "{}", ended.text);
-    let calls = site.api.world.with(|world| world.log().to_vec());
-    let polls =
-        calls.windows(2).filter(|pair| pair.iter().all(|call| call.path.contains("health_checks")));
-    assert!(
-        polls.map(|pair| pair[1].at_ms - pair[0].at_ms).max() > Some(20_000),
-        "no health poll has waited"
-    );
+
+    site.run("deploy a --yes", 0);
+    assert!(refused_polls.try_recv().is_ok(), "no health poll has waited");
+    // A clone that fails its check would be replaced by another one.
+    let requests = site.api.requests();
+    assert_eq!(requests.iter().filter(|request| *request == "POST /v2/droplets").count(), 1);
 }
