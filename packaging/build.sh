@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds what people install, for this machine's processor, in target/package:
 #
-#   dropscale-VERSION-TARGET.tar.gz   the optimised binary with manual page, completions and docs
+#   dropscale-VERSION-TARGET.tar.gz   the optimised binary with manual page, completions, docs and licence notices
 #   dropscale_VERSION-1_ARCH.deb      the same as a Debian package, on Linux with dpkg-deb
 #
 # Each file gets a .sha256. On Linux the binary is static: with musl if Rust's musl target is installed, otherwise with
@@ -62,6 +62,16 @@ write_checksum() {
   echo "$out/$1"
 }
 
+collect_notices() {
+  mkdir -p "$files/notices"
+  packaging/notices.sh "$target" > "$files/notices/crates.txt"
+
+  local of_rust
+  of_rust=$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html
+  [ -s "$of_rust" ] || fail "the notices of Rust's standard library are missing: $of_rust. Use a toolchain from rustup."
+  cp "$of_rust" "$files/notices/rust.html"
+}
+
 build_archive() {
   put "$binary" "$files/dropscale"
   # Laid out like the repository, so that the links in the docs work.
@@ -94,7 +104,7 @@ build_deb() {
   put "$files/completions/dropscale.fish" "$share/fish/vendor_completions.d/dropscale.fish"
   put "$files/config.example.toml" "$doc/examples/config.toml"
   put "$files/LICENSE" "$doc/copyright"
-  cp -R "$files"/*.md "$files/docs" "$files/assets" "$doc"
+  cp -R "$files"/*.md "$files/docs" "$files/assets" "$files/notices" "$doc"
   ln -s examples/config.toml "$doc/config.example.toml"
   ln -s copyright "$doc/LICENSE"
   gzip -9n "$share/man/man1/dropscale.1"
@@ -123,16 +133,19 @@ target_dir=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 out=$target_dir/package
 
 choose_target
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+name=dropscale-$version-$target
+files=$stage/$name
+# A missing notice should not have to wait for the build.
+collect_notices
+
 # Bash 3 on macOS treats an empty array as unset.
 cargo rustc --locked --profile dist --bin dropscale --target "$target" --target-dir "$target_dir" \
   -- ${rustc_options[@]+"${rustc_options[@]}"}
 binary=$target_dir/$target/dist/dropscale
 check_binary
 
-stage=$(mktemp -d)
-trap 'rm -rf "$stage"' EXIT
-name=dropscale-$version-$target
-files=$stage/$name
 build_archive
 if [[ $target == *-linux-* ]]; then
   if command -v dpkg-deb > /dev/null; then
