@@ -78,6 +78,13 @@ fn find_contradiction(
         let (_, rest) = forms.iter().find_map(|form| text.split_once(form))?;
         Some(rest.split_once("/s")?.0.to_owned())
     };
+    // Only programs get an estimate that the traffic has left behind.
+    let capacity = &status_json["capacity"];
+    let is_capacity_exceeded = capacity["requestsPerSecond"].as_f64() > capacity["fullAt"].as_f64();
+    let does_json_agree = match capacity_in(&status) {
+        Some(_) => !capacity.is_null(),
+        None => capacity.is_null() || (is_capacity_exceeded && !has_harm),
+    };
     let has_chart = overview.contains("╭ Requests");
     // During an operation, the dialog plans for the droplets after it, and `down` has no plan.
     let has_plan = dialog.contains("Deletes") && !dialog.contains("after this operation");
@@ -109,11 +116,11 @@ fn find_contradiction(
         ("errors in doctor", is_down || has_errors == doctor_has_errors),
         ("room during harm", !(has_harm && status.contains("Room for"))),
         ("capacity", !has_chart || capacity_in(&overview) == capacity_in(&status)),
-        ("capacity in JSON", capacity_in(&status).is_none() == status_json["capacity"].is_null()),
+        ("capacity in JSON", does_json_agree),
         ("removal", !has_plan || down_overloads == dialog_overloads),
     ];
     let (name, _) = checks.into_iter().find(|(_, holds)| !holds)?;
-    Some(format!("{name}\n{dialog}\n{status}\n{doctor}"))
+    Some(format!("{name}\n{overview}\n{dialog}\n{status}\n{doctor}"))
 }
 
 /// Repeats a day with the traffic just beyond each mark that the ruler has at its end.
@@ -209,6 +216,30 @@ fn all_outputs_of_a_control_loop_name_the_cause_that_it_has_kept() {
     moments.retain(|moment| CommandOutputs::is_cause_kept(&moment.0));
     assert!(!moments.is_empty());
     assert_eq!(moments.iter().find_map(contradiction), None);
+}
+
+/// The first two have so many droplets that their visits need more requests than one token has. The
+/// traffic of the last one is beyond its estimated capacity.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_outputs_agree_in_a_large_cluster_and_beyond_its_capacity() {
+    try_seeds(vec![4, 11, 101], try_outputs, "many_seeds_of_agreement");
+}
+
+#[test]
+fn a_capacity_that_one_output_lacks_is_a_contradiction() {
+    let end = end_without_scaling(&Day::new(3, 55.0, 2));
+    assert_eq!(contradiction(&end), None);
+    let fault_of = |change: fn(&mut CommandOutputs)| {
+        let mut commands = end.commands();
+        change(&mut commands);
+        contradiction_with(&end, commands).unwrap()
+    };
+
+    let fault = fault_of(|commands| commands.status_json["capacity"] = serde_json::Value::Null);
+    assert!(fault.starts_with("capacity in JSON\n"), "{fault}");
+    let fault = fault_of(|commands| commands.status = commands.status.replace("/s of about", ""));
+    assert!(fault.starts_with("capacity\n"), "{fault}");
 }
 
 #[test]

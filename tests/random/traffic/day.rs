@@ -269,6 +269,8 @@ pub struct Day {
     pub has_default_timing: bool,
     /// The tag by which the load balancer selects its droplets. Without one, it lists them by ID.
     pub balancer_tag: Option<&'static str>,
+    /// How many times DigitalOcean's usual number of requests the API allows.
+    pub request_limit_factor: u32,
 }
 
 impl Day {
@@ -293,6 +295,7 @@ impl Day {
             history_minutes: 14,
             reports: Reports::default(),
             has_default_timing: false,
+            request_limit_factor: 1,
             balancer_tag: Some("web"),
         }
     }
@@ -344,6 +347,8 @@ impl Day {
 
     pub fn scenario(&self) -> Scenario {
         let Self { size, rate, night, past_hours, history_minutes, .. } = self;
+        let hour_limit = 5000 * self.request_limit_factor;
+        let minute_limit = 250 * self.request_limit_factor;
         let reports = self.reports.settings();
         let lag_s = self.reports.droplet_lag_s();
         let tag = self.balancer_tag.map(|tag| format!("tag = '{tag}',")).unwrap_or_default();
@@ -351,6 +356,7 @@ impl Day {
             "description = 'a day'\n\
              history = '{history_minutes}m'\n\
              account.droplet_limit = 100\n\
+             limits = {{ hour = {hour_limit}, minute = {minute_limit} }}\n\
              cluster = {{ size = '{size}', clones = {} }}\n\
              load_balancer = {{ name = 'web-lb', {tag} {reports} }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\

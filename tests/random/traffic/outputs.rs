@@ -11,6 +11,9 @@ use super::day::Day;
 use super::run::{MINUTE, Outcome, run_with};
 use crate::tui::screen::Screen;
 
+/// The service, the interface, `status` and `doctor`.
+const PROGRAMS_OF_VISIT: u32 = 4;
+
 pub struct Moment(pub Arc<AppState>);
 
 impl Moment {
@@ -54,8 +57,12 @@ pub fn moments(day: &Day, auto: bool) -> (Vec<Moment>, Outcome) {
 
 /// Every few minutes of a day, opens a new interface and runs the commands. Each reads for itself.
 pub fn visits(day: &Day, interval_minutes: u32) -> Vec<(Moment, CommandOutputs)> {
+    // Each program gets the requests of a whole token. Otherwise, the visits themselves would use up so
+    // many that the last program leaves metrics unread, and so describes other data.
+    let day = Day { request_limit_factor: PROGRAMS_OF_VISIT, ..day.clone() };
+
     let mut visits = Vec::new();
-    run_with(day, async |stage| {
+    run_with(&day, async |stage| {
         let _service = stage.start_service();
         // No sample arrives and no refresh starts at this second of a minute.
         sleep(MINUTE / 3).await;
