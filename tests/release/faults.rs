@@ -269,12 +269,12 @@ async fn a_release_that_is_killed_at_any_change_is_continued() {
     }
 }
 
-/// Lets each of these changes of a release fail in every way.
-async fn every_change_fails(step: usize) {
+/// Lets every `step`-th change of a release fail in every way, and tries a sample of these cases.
+async fn every_change_fails(step: usize, sample_step: usize) {
     for (flaw, state) in
         [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)]
     {
-        for (number, fault) in sample(13, pairs((1..).step_by(step), faults())) {
+        for (number, fault) in sample(sample_step, pairs((1..).step_by(step), faults())) {
             let bench = cluster(2, "");
             let (deploy, new) = release(&bench, flaw).await;
             let old = images(&bench)[0];
@@ -315,12 +315,12 @@ async fn every_change_fails(step: usize) {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_ends_whatever_change_fails() {
-    every_change_fails(7).await;
+    every_change_fails(7, 13).await;
 }
 
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored every_change_of_a_release`
+/// `cargo test -- --ignored every_change_of_a_release`
 #[tokio::test(start_paused = true)]
 #[ignore = "every seventh change is enough for each day"]
 async fn every_change_of_a_release_can_fail() {
-    every_change_fails(1).await;
+    every_change_fails(1, 1).await;
 }

@@ -68,18 +68,18 @@ fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     );
 }
 
-/// `cargo test -- --ignored --nocapture any_wrong_answer`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture any_wrong_answer`
 #[test]
 #[ignore = "a part is enough for each day"]
 fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
-    let cases: Vec<WrongAnswer<'_>> =
-        setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer)).collect();
+    let all = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
+    let cases: Vec<WrongAnswer<'_>> = sample(23, all).collect();
     cases::run_all("all wrong answers", 24, &cases, answer_and_recover);
 }
 
 /// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on.
 ///
-/// `cargo test -- --ignored --nocapture wrong_answers_that_take_long`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture wrong_answers_that_take_long`
 #[test]
 #[ignore = "takes minutes, since a request has half a minute or more"]
 fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {
@@ -92,6 +92,6 @@ fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {
     let once = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &slow, Fault::Answer));
     let always =
         setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::AnswerAll));
-    let cases: Vec<WrongAnswer<'_>> = once.chain(always).collect();
+    let cases: Vec<WrongAnswer<'_>> = sample(41, once.chain(always)).collect();
     cases::run_all("wrong answers that take long", 100, &cases, answer_and_recover);
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use super::cases;
 use super::harness::{At, Exit, Fault, Harness, Version};
 use super::setup::{self, Setup};
-use crate::sample::{pairs, small_or_full};
+use crate::sample::{pairs, sample, small_or_full};
 
 struct Kill<'a> {
     setup: &'a Setup,
@@ -65,11 +65,11 @@ fn the_next_run_cleans_up_after_a_kill_at_any_change() {
     cases::run_all("kills", 12, &kills, kill_and_recover);
 }
 
-/// `cargo test -- --ignored --nocapture at_any_request`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture at_any_request`
 #[test]
 #[ignore = "most of them leave the same cloud"]
 fn the_next_run_cleans_up_after_a_kill_at_any_request() {
-    let all: Vec<Kill<'_>> = setup::ALL.iter().flat_map(all_kills).collect();
+    let all: Vec<Kill<'_>> = sample(41, setup::ALL.iter().flat_map(all_kills)).collect();
     cases::run_all("kills at any request", 12, &all, kill_and_recover);
 }
 
@@ -87,7 +87,8 @@ fn versions_finish_the_operations_of_each_other() {
             let changes = start(setup).run_undisturbed().changes;
             (1..=changes).map(move |at| Kill { setup, at: At::Change(at), is_carried_out: true })
         };
-        let kills: Vec<Kill<'_>> = setup::ALL.iter().flat_map(after_each_change).collect();
+        let kills: Vec<Kill<'_>> =
+            sample(5, setup::ALL.iter().flat_map(after_each_change)).collect();
         cases::run_all(&format!("{first:?}, then {second:?}"), 12, &kills, |case| {
             let mut harness = start(case.setup);
             let request = kill(&harness, case)?;
@@ -97,10 +98,10 @@ fn versions_finish_the_operations_of_each_other() {
     }
 }
 
-/// The run that cleans up is killed as well, at any change. All pairs take half an hour, so this
-/// tries a part that has each change as the first and as the second one.
+/// The run that cleans up is killed as well, at any change. All pairs take hours, so all cases
+/// are a part that has each change as the first and as the second one.
 ///
-/// `cargo test -- --ignored --nocapture two_kills`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture two_kills`
 #[test]
 #[ignore = "takes minutes"]
 fn the_third_run_cleans_up_after_two_kills() {
@@ -111,7 +112,7 @@ fn the_third_run_cleans_up_after_two_kills() {
     let pairs = firsts().flat_map(|first| {
         seconds().map(move |(at, is_carried_out)| TwoKills { first, at, is_carried_out })
     });
-    cases::run_all("two kills", 8, &pairs.step_by(37).collect::<Vec<_>>(), |case| {
+    cases::run_all("two kills", 8, &sample(7, pairs.step_by(37)).collect::<Vec<_>>(), |case| {
         let harness = Harness::new(case.first.setup);
         kill(&harness, case.first)?;
         harness.expire();

@@ -9,6 +9,7 @@ use unicode_width::UnicodeWidthStr;
 use super::actor::{INTERFACE, Role, TEN_SECONDS};
 use super::pty::{BEGIN, CLEAR, END, Pty, lines};
 use super::session::{start, ticks};
+use crate::sample::{pairs, sample};
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
@@ -160,9 +161,10 @@ fn any_size_is_drawn() {
     check_sizes(&mut pty, some.chain([(1, 1), (300, 100), (500, 3), (500, 200)]));
 }
 
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored every_single_size`
 #[test]
-#[ignore = "30,000 sizes, several minutes: cargo test -- --ignored every_single_size"]
+#[ignore = "all 30,000 sizes take several minutes"]
 fn every_single_size_is_drawn() {
     let (mut pty, _journal) = start(Role::Restless);
-    check_sizes(&mut pty, (1..=300).flat_map(|width| (1..=100).map(move |height| (width, height))));
+    check_sizes(&mut pty, sample(13, pairs(1..=300, 1..=100)));
 }
