@@ -19,6 +19,11 @@ if [ -f /etc/debian_version ]; then
   hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
 
+# Prints the names of the ignored tests that .ci/run runs.
+list_slow_tests() {
+  grep -rhA 1 --include='[a-z]*.rs' '^#\[.*ignore = "slow' tests | sed -n 's/.*fn \([a-z0-9_]*\)(.*/\1/p'
+}
+
 # tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.
 # In CI on Linux it always runs, and fails if it cannot.
 wants_test_of_servers() {
