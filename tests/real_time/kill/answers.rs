@@ -77,7 +77,8 @@ fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
     cases::run_all("all wrong answers", 24, &cases, answer_and_recover);
 }
 
-/// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on.
+/// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on. A
+/// rehearsal then tries to remove its clone for ten minutes.
 ///
 /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture wrong_answers_that_take_long`
 #[test]
