@@ -502,7 +502,7 @@ fn the_dialog_of_a_change_to_one_droplet_has_one_sentence_and_the_time() {
             "detach",
             &["Take web002 out of lb-web.", "Price: unchanged, because it keeps running"][..],
         ),
-        (take_out, "attach", &["Put web002 behind lb-web."]),
+        (take_out, "attach", &["Put web002 back behind lb-web."]),
         (
             crash,
             "power-on",

@@ -95,7 +95,7 @@ fn a_selected_droplet_that_is_detached_is_still_meant() {
     screen.keys("/web001");
     screen.press(KeyCode::Enter);
     screen.keys("A");
-    screen.expect("Put web001 behind");
+    screen.expect("Put web001 back behind");
 }
 
 #[test]

@@ -50,7 +50,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     context.check_unlocked()?;
 
     let mut text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
-    let sentence = format!("Put {} behind {}.", context.name_of(member), balancer.name);
+    let sentence = format!("Put {} back behind {}.", context.name_of(member), balancer.name);
     let mut outline = context.outline(&Change::Attach(id), sentence);
 
     let waiting = WaitingBase::of(member, observation);
