@@ -48,16 +48,14 @@ fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
 }
 
 fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState) -> String {
-    let activity = operation.kind.activity.to_lowercase();
-    let names = operation.names().join(", ");
-    let droplet = if names.is_empty() { String::new() } else { format!(", droplet {names}") };
+    let work = operation.describe_work();
     let phase = match operation.current() {
         Some(current) => format!(" ({})", operation.describe(current.phase)),
         None => String::new(),
     };
 
     let advice = advise(cluster, state);
-    format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
+    format!("Unfinished in {}: {work}{phase}. {advice}", cluster.spec.name)
 }
 
 /// Names the clones that are on their way after an operation of this program.
@@ -67,7 +65,7 @@ fn describe_arrivals(cluster: &ClusterState, state: &AppState) -> Option<String>
         return None;
     }
     let names = short_list(&clones, |clone| clone.droplet.name.clone());
-    Some(format!("Unfinished: adding {names} to {}. {}", cluster.spec.name, advise(cluster, state)))
+    Some(format!("Unfinished in {}: adding {names}. {}", cluster.spec.name, advise(cluster, state)))
 }
 
 fn advise(cluster: &ClusterState, state: &AppState) -> String {
@@ -86,7 +84,7 @@ pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
         Command::Run { cluster, operation } => (cluster, operation.kind().name),
         Command::Resize { cluster, resize: Some(resize) } => (cluster, resize.change.kind().name),
         Command::Replace { cluster, .. } => (cluster, "replacing a clone"),
-        Command::PutBack { cluster, .. } => (cluster, "putting back a clone"),
+        Command::PutBack { cluster, .. } => (cluster, "putting a clone back"),
         Command::Auto { cluster, on: true } => (cluster, "autoscaling"),
         _ => return None,
     };
@@ -94,7 +92,7 @@ pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
 }
 
 fn not_started(change: &str, cluster: &str) -> String {
-    format!("Not started: {} of {cluster}", change.to_lowercase())
+    format!("Not started in {cluster}: {}", change.to_lowercase())
 }
 
 /// Describes the confirmed operations that were dropped between two states, and the pauses and
@@ -120,7 +118,7 @@ fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<String
             EventKind::OperationEnded { kind, outcome, .. }
                 if kind.id().needs_no_lock() && !outcome.is_done() =>
             {
-                lines.push(format!("{} of {cluster} failed: {}", kind.name, outcome.text()));
+                lines.push(format!("{} failed in {cluster}: {}", kind.name, outcome.text()));
             }
             _ => {}
         }
@@ -145,7 +143,7 @@ mod tests {
         let lines = unfinished(&before, &after);
         assert_eq!(
             lines,
-            ["Unfinished: scaling up of web, droplet web003 (booting). The next scaling \
+            ["Unfinished in web: adding web003 (booting). The next scaling \
               operation will finish or undo this. To do it now, run `dropscale doctor --fix`"]
         );
         assert!(
@@ -159,7 +157,7 @@ mod tests {
             kind,
             count: 1,
         });
-        assert_eq!(unfinished(&before, &stopped)[1..], ["Not started: reboot of web"]);
+        assert_eq!(unfinished(&before, &stopped)[1..], ["Not started in web: reboot"]);
         assert_eq!(unfinished(&stopped, &stopped).len(), 1);
         let mut finish = |outcome| {
             Arc::make_mut(after.clusters[0].operation.as_mut().unwrap()).outcome = Some(outcome);

@@ -125,7 +125,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         KeyAction::Operate(KeyOperation::Attach),
         &[ch('A')],
         SCALING,
-        "Put the droplet behind the load balancer",
+        "Put the droplet back in the load balancer",
     ),
     bind(
         "power_on",

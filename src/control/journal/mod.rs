@@ -107,7 +107,7 @@ impl Journal {
             droplet_name: droplet.map(|droplet| droplet.name.clone()),
             ..Record::new(self.clock.now(), &self.cluster, RecordKind::Ended)
         };
-        let text = format!("{} cancelled before it started: {why}", kind.name);
+        let text = format!("{} before it started: {why}", kind.describe_fate("cancelled"));
         writer.write(record.outcome(&Outcome::Refused(text)));
     }
 

@@ -159,6 +159,24 @@ impl OperationKind {
         Self::ALL.into_iter().chain(later).find(|kind| kind.key == key)
     }
 
+    /// Returns false if the name is a phrase, such as `Putting a droplet back`. A noun for that
+    /// action would need another verb than the one that all other texts use.
+    pub(crate) fn is_named_by_noun(&self) -> bool {
+        self.name != self.activity
+    }
+
+    /// Says what was done to an operation, such as `Scale-up refused`.
+    pub(crate) fn describe_fate(&self, participle: &str) -> String {
+        let was = if self.is_named_by_noun() { "" } else { " was" };
+        format!("{}{was} {participle}", self.name)
+    }
+
+    /// Says that such an operation has failed, as a part of a sentence.
+    pub(crate) fn describe_failure(&self) -> String {
+        let article = if self.is_named_by_noun() { "a " } else { "" };
+        format!("{article}{} failed", self.name.to_lowercase())
+    }
+
     /// Returns the kind that this table describes.
     pub(crate) fn id(&self) -> Kind {
         // The parts of an operation share its key, and differ in their direction or their phases.
@@ -249,6 +267,18 @@ impl OperationKind {
         ..*Self::DOWN
     };
 
+    /// The wording for the replacement of a clone that has not started. Once it has, it consists of
+    /// a scale-up and a scale-down.
+    pub(crate) const REPLACEMENT: &'static Self = &Self {
+        key: "replacement",
+        name: "Replacement",
+        direction: ScalingAction::NoChange,
+        ..*Self::UP
+    };
+
+    /// Like `REPLACEMENT`, for a clone that is out and gets no successor.
+    pub(crate) const DELETION: &'static Self = &Self { name: "Deletion", ..*Self::DOWN };
+
     /// Finishes or undoes unfinished operations.
     pub const RECOVER: &'static Self = &Self {
         key: "recover",
@@ -266,8 +296,8 @@ impl OperationKind {
     /// Takes a droplet out of the load balancer.
     pub const DETACH: &'static Self = &Self {
         key: "detach",
-        name: "Detaching",
-        activity: "Taking a droplet out of the load balancer",
+        name: "Taking a droplet out",
+        activity: "Taking a droplet out",
         title: "Take out of the load balancer",
         button: "take out",
         questions: ["Take it out?"; 2],
@@ -280,9 +310,9 @@ impl OperationKind {
     /// Puts a droplet back behind the load balancer.
     pub const ATTACH: &'static Self = &Self {
         key: "attach",
-        name: "Attaching",
-        activity: "Putting a droplet behind the load balancer",
-        title: "Put behind the load balancer",
+        name: "Putting a droplet back",
+        activity: "Putting a droplet back",
+        title: "Put back behind the load balancer",
         button: "put back",
         questions: ["Put it back?", "Put them back?"],
         direction: ScalingAction::Up,
@@ -328,8 +358,8 @@ impl OperationKind {
         key: "power_cycle",
         name: "Power cycle",
         activity: "Power-cycling a droplet",
-        title: "Cut the power",
-        button: "cut the power",
+        title: "Power-cycle",
+        button: "power-cycle",
         questions: ["Cut its power?"; 2],
         ..*Self::REBOOT
     };
@@ -372,7 +402,7 @@ impl OperationKind {
     pub const ROLL: &'static Self = &Self {
         key: "run",
         name: "Rolling command",
-        activity: "Running a command outside the load balancer",
+        activity: "Running a command",
         title: "Run a command",
         button: "run",
         questions: ["Run it?"; 2],

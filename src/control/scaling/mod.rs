@@ -32,6 +32,7 @@ mod run;
 mod scaler;
 mod steering;
 mod steps;
+mod verb;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
@@ -67,6 +68,7 @@ pub(crate) use scaler::ClusterScaler;
 pub use scaler::Nonces;
 pub(crate) use steering::Steering;
 pub(crate) use steps::{DropletStep, StepState, reconstruct};
+pub(crate) use verb::Verb;
 
 pub use crate::model::policy::{NotRemovable, Refusal};
 pub use crate::model::release::Deployment;

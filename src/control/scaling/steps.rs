@@ -49,7 +49,7 @@ impl OperationState {
 
         let mut steps = Vec::new();
         for (position, phase) in planned.iter().enumerate() {
-            let Some((completed, running)) = phase.words() else { continue };
+            let Some((completed, running)) = self.words_of(*phase) else { continue };
             let was_entered = has_entered(&clone.phases, *phase);
             let is_after_failure = failed.is_some_and(|failed| position > failed);
             let is_passed = has_ended_well || reached.is_some_and(|reached| position < reached);
@@ -79,6 +79,15 @@ impl OperationState {
             steps.push(DropletStep { state: StepState::Running, word: self.describe(phase) });
         }
         steps
+    }
+
+    /// Like [`Phase::words`], but the phase that is the purpose of an operation has its verb.
+    fn words_of(&self, phase: Phase) -> Option<(&'static str, &'static str)> {
+        match (self.kind.id(), phase) {
+            (Kind::Attach, Phase::Attach) => Some(("put back", "putting back")),
+            (Kind::Detach, Phase::Detach) => Some(("taken out", "taking out")),
+            _ => phase.words(),
+        }
     }
 
     /// Returns the position of the planned phase in which the work on a droplet has ended badly.

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use super::control_loop::start::ClusterSetup;
 use crate::control::scaling::{
-    Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize,
+    Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize, Selection,
+    Verb,
 };
-use crate::model::cluster::{DropletId, Urgency};
+use crate::model::cluster::{Droplet, DropletId, Observation, Urgency, short_list};
+use crate::util::amount::plural;
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::control_loop::state::AppState).
 #[derive(Debug, Clone, PartialEq)]
@@ -96,6 +98,10 @@ impl ConfirmedReplacement {
         Self { droplet, may_remove_first: false, may_end_protection: false, only_deletes: false }
     }
 
+    pub(crate) fn verb(self) -> Verb {
+        if self.only_deletes { Verb::DELETE } else { Verb::REPLACE }
+    }
+
     /// Says how a newer plan differs from what the user has agreed to.
     pub(crate) fn difference_to(self, plan: &ReplacementPlan) -> Option<&'static str> {
         if self.may_end_protection && !plan.ends_protection {
@@ -146,16 +152,13 @@ impl WaitingChange {
         !matches!(kind, Some(Kind::Up | Kind::Down | Kind::Recover | Kind::Limit))
     }
 
-    /// Returns the kind of its first operation.
+    /// Returns the kind under which a change that does not start is reported and recorded.
     pub fn kind(&self) -> &'static OperationKind {
         match self {
+            Self::Operation(it) if it.change.is_rollback() => OperationKind::START_ROLLBACK,
             Self::Operation(operation) => operation.kind(),
-            Self::Replacement(confirmed)
-                if confirmed.may_remove_first || confirmed.only_deletes =>
-            {
-                OperationKind::DOWN
-            }
-            Self::Replacement(_) => OperationKind::UP,
+            Self::Replacement(confirmed) if confirmed.only_deletes => OperationKind::DELETION,
+            Self::Replacement(_) => OperationKind::REPLACEMENT,
         }
     }
 
@@ -166,12 +169,35 @@ impl WaitingChange {
         }
     }
 
-    /// Returns the name of the change, for the start of a sentence.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Operation(operation) => operation.kind().name,
-            Self::Replacement(confirmed) if confirmed.only_deletes => "Deletion",
-            Self::Replacement(_) => "Replacement",
+    /// Returns the verb of the change, and what it applies to.
+    pub fn action(&self, observation: Option<&Observation>) -> (Verb, String) {
+        let names = |ids: &[DropletId]| {
+            let droplets: Vec<&Droplet> =
+                ids.iter().filter_map(|id| observation?.droplet(*id)).collect();
+            if droplets.len() < ids.len() {
+                return plural(ids.len(), "droplet");
+            }
+            short_list(&droplets, |droplet| droplet.name.clone())
+        };
+        let change = match self {
+            Self::Operation(operation) => &operation.change,
+            Self::Replacement(confirmed) => return (confirmed.verb(), names(&[confirmed.droplet])),
+        };
+
+        let object = match change {
+            Change::Deploy(it) if it.is_rollback() => {
+                return (Verb::ROLL_BACK, it.snapshot.clone());
+            }
+            Change::Deploy(it) if it.is_renewal() => return (Verb::RENEW, "all clones".to_owned()),
+            Change::Deploy(it) => return (Verb::RELEASE, it.snapshot.clone()),
+            Change::Up(count) | Change::Down(Selection::Count(count)) => plural(*count, "droplet"),
+            Change::Down(Selection::Droplets(ids)) => names(ids),
+            Change::AttachAll => "the clones".to_owned(),
+            other => names(other.droplet().as_slice()),
+        };
+        match change.kind().id().verb() {
+            Some(verb) => (verb, object),
+            None => (Verb::RUN, "an operation".to_owned()),
         }
     }
 

@@ -55,22 +55,10 @@ fn why_lock_is_kept(activity: &Activity, context: &Context) -> Option<&'static s
     }
 }
 
-/// Names a waiting change in a few words, such as `take out web001`.
+/// Names a waiting change in a few words, such as `take web001 out`.
 pub fn name_change(change: &WaitingChange, context: &Context) -> String {
-    let (verb, droplet) = match change {
-        WaitingChange::Operation(operation) => {
-            (operation.kind().button.to_owned(), operation.change.droplet())
-        }
-        WaitingChange::Replacement(confirmed) => {
-            let verb = if confirmed.only_deletes { "delete" } else { "replace" };
-            (verb.to_owned(), Some(confirmed.droplet))
-        }
-    };
-    match (droplet.and_then(|id| context.current_droplet(id)), change) {
-        (Some(droplet), _) => format!("{verb} {}", droplet.name),
-        (None, WaitingChange::Operation(operation)) => operation.change.title().to_lowercase(),
-        (None, WaitingChange::Replacement(_)) => verb,
-    }
+    let (verb, object) = change.action(context.cluster.observation.as_deref());
+    verb.imperative(&object)
 }
 
 /// Returns a key of the page that opens the dialog in which a change can be withdrawn.

@@ -133,14 +133,8 @@ impl<'a> RunningOperation<'a> {
         let all = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
         let counted = if count == 1 { all.clone() } else { plural(count, "droplet") };
         let with_droplets = |droplets: &str| {
-            let activity = match self.kind {
-                _ if self.is_release_step => return format!("{}: {droplets}", self.title),
-                Kind::Up => format!("adding {droplets}"),
-                Kind::Down => format!("removing {droplets}"),
-                Kind::Detach => format!("taking {droplets} out"),
-                Kind::Attach => format!("putting {droplets} back"),
-                Kind::PowerOn => format!("powering {droplets} on"),
-                Kind::Reboot => format!("rebooting {droplets}"),
+            let activity = match self.kind.verb() {
+                Some(verb) if !self.is_release_step => verb.ongoing(droplets),
                 _ => return format!("{}: {droplets}", self.title),
             };
             match &self.machine {

@@ -365,7 +365,7 @@ fn an_interrupted_operation_is_logged_and_can_be_continued() {
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
     poll::until("poll of the new clone", || api.droplets().len() == 3 && is_polled());
     let lines = service.stop();
-    let text = "Unfinished: scaling up of web, droplet web002";
+    let text = "Unfinished in web: adding web002";
     assert!(
         lines.iter().any(|line| line["message"].as_str().unwrap().starts_with(text)),
         "{lines:#?}"

@@ -109,10 +109,7 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
         }
         laptop.stop(SECOND * 5).await;
 
-        let text = format!(
-            "{} cancelled before it started: {why}",
-            Change::Detach(bench.suspect()).kind().name
-        );
+        let text = format!("Taking a droplet out was cancelled before it started: {why}");
         assert_eq!(only_end(&writer), ["detach", SUSPECT, &text].map(|it| Some(it.to_owned())));
     }
 }

@@ -355,19 +355,14 @@ impl Story<'_> {
     /// Lists the names of droplets. A droplet that reuses the name of an earlier one in the story
     /// is called "a new web002" or "the new web002", depending on `article`.
     fn names(&self, lanes: &[&Lane], article: &str) -> Phrase {
-        let mut names = Vec::new();
-        for lane in lanes {
-            let name = &lane.droplet.name;
-            if self.has_predecessor(lane) {
-                names.push(format!("{article} new {name}"));
-            } else {
-                names.push(name.clone());
-            }
-        }
+        // The plain names come first, because "a new" could seem to apply to those that follow it.
+        let (reused, plain): (Vec<&Lane>, Vec<&Lane>) =
+            lanes.iter().partition(|lane| self.has_predecessor(lane));
+        let mut names: Vec<String> = plain.iter().map(|lane| lane.droplet.name.clone()).collect();
+        names.extend(reused.iter().map(|lane| format!("{article} new {}", lane.droplet.name)));
 
         let phrase = phrase::names(&names);
-        let starts_with_article = lanes.first().is_some_and(|first| self.has_predecessor(first));
-        if starts_with_article { Phrase::plain(phrase.text) } else { phrase }
+        if plain.is_empty() { Phrase::plain(phrase.text) } else { phrase }
     }
 
     /// Returns true if the story tells of an older droplet with the same name.

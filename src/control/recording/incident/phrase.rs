@@ -7,7 +7,7 @@ use super::RecordedFacts;
 use super::episode::{Ending, Episode, EpisodeKind};
 use crate::control::recording::entry::{ReleaseResult, time};
 use crate::control::recording::symptom::Symptom;
-use crate::model::cluster::{format_duration, short_list};
+use crate::model::cluster::format_duration;
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
@@ -110,7 +110,8 @@ pub fn names(names: &[String]) -> Phrase {
     }
     match names {
         [first, second] => Phrase::named(format!("{first} and {second}")),
-        _ => Phrase::named(short_list(names, String::clone)),
+        [first, second, third] => Phrase::named(format!("{first}, {second} and {third}")),
+        _ => Phrase::named(names.concat()),
     }
 }
 
@@ -142,11 +143,7 @@ pub fn what_happened(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Phr
     let text = match &episodes.first()?.kind {
         EpisodeKind::Harm { .. } => return None,
         EpisodeKind::Symptom(symptom) => return describe_symptom(facts, symptom, episodes),
-        EpisodeKind::FailedOperation(kind) => {
-            let name = kind.name.to_lowercase();
-            let article = if name.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
-            format!("{article} {name} failed")
-        }
+        EpisodeKind::FailedOperation(kind) => kind.describe_failure(),
         EpisodeKind::Release(release) if release.result == ReleaseResult::RolledBack => {
             format!("someone rolled back to {}", release.in_use)
         }

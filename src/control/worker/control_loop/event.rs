@@ -304,13 +304,16 @@ impl EventKind {
             Self::Recommendation { decision, .. } => {
                 format!("Autoscaling is off here. {}", describe_advice(decision))
             }
+            Self::OperationStarted { kind, reason, .. } if !kind.is_named_by_noun() => {
+                format!("{}: {reason}", kind.activity)
+            }
             Self::OperationStarted { kind, reason, .. } => {
                 let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };
                 format!("{} {verb}: {reason}", kind.name)
             }
             Self::OperationEnded { kind, outcome, .. } => describe_outcome(kind, outcome),
             Self::OperationRefused { kind, refusal, .. } => {
-                format!("{} refused: {refusal}", kind.name)
+                format!("{}: {refusal}", kind.describe_fate("refused"))
             }
             Self::OperationDropped(kind) => {
                 format!("{} was not started. Confirm it again if you still want it", kind.name)
@@ -398,13 +401,14 @@ fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
         Outcome::Done(text) if kind.id().is_of_release() || kind.id().is_of_pause() => {
             return text.clone();
         }
+        Outcome::Done(text) if !kind.is_named_by_noun() => return text.clone(),
         // The step that rejects a version has done its job, and its text says what has failed.
         Outcome::Failed(text) if kind.id().is_release_step() => return text.clone(),
         Outcome::Done(_) if matches!(kind.id(), Kind::Preempted | Kind::StartDraining) => {
             "is waiting"
         }
         Outcome::Done(_) => "finished",
-        Outcome::Refused(_) => "refused",
+        Outcome::Refused(why) => return format!("{}: {why}", kind.describe_fate("refused")),
         Outcome::Failed(_) => "failed",
     };
     format!("{} {result}: {}", kind.name, outcome.text())

@@ -22,8 +22,12 @@ pub enum Cancellation {
     Superseded,
     /// The change's plan has gained a warning while it waited.
     Unconfirmed,
-    /// The preceding operation or snapshot has failed.
-    Obstacle,
+    /// The recovery that had to come first has failed.
+    FailedRecovery,
+    /// The snapshot of a release could not be taken.
+    FailedSnapshot,
+    /// The operation that was running has crashed.
+    CrashedOperation,
     /// The task of the cluster has crashed.
     Crash,
     Reconfigured,
@@ -65,8 +69,11 @@ impl OperationRunner {
             Cancellation::Withdrawn => "it was withdrawn",
             Cancellation::Superseded => "another change took its place",
             Cancellation::Unconfirmed => "it has to be confirmed again",
-            Cancellation::Obstacle => "an earlier operation did not finish",
-            Cancellation::Crash => "an internal error has occurred",
+            Cancellation::FailedRecovery => "an earlier operation did not finish",
+            Cancellation::FailedSnapshot => "its snapshot could not be taken",
+            Cancellation::Crash | Cancellation::CrashedOperation => {
+                "an internal error has occurred"
+            }
             Cancellation::Reconfigured => "the configuration has changed",
         };
         self.journal.cancelled(kind, droplet, &(self.nonces)(), why);

@@ -333,5 +333,5 @@ fn leaving_sends_a_confirmed_pause() {
 #[test]
 fn leaving_names_the_change_that_it_drops() {
     let text = confirm_and_quit("u", &Cloud::new("10s"));
-    assert!(text.contains("Not started: scale-up of web"), "{text}");
+    assert!(text.contains("Not started in web: scale-up"), "{text}");
 }

@@ -95,7 +95,7 @@ fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
     pty.expect("web-base");
     pty.expect("booting");
     pty.keys("q");
-    pty.expect("Unfinished: scaling up of");
+    pty.expect("Unfinished in web: ");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
 }

@@ -350,7 +350,7 @@ impl ClusterTask<'_> {
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
-                self.give_up_queue(Cancellation::Obstacle);
+                self.give_up_queue(Cancellation::CrashedOperation);
                 self.refresh_soon();
             }
         }

@@ -58,8 +58,7 @@ impl ClusterTask<'_> {
         let mut replacement = Replacement::new(droplet.clone(), confirmed.may_remove_first);
         replacement.may_end_protection = confirmed.may_end_protection;
         replacement.only_deletes = confirmed.only_deletes;
-        let verb = if confirmed.only_deletes { "deleting" } else { "replacing" };
-        let reason = format!("{verb} {}", droplet.name);
+        let reason = confirmed.verb().ongoing(&droplet.name);
         tokio::spawn(self.run_replacement(replacement, sender));
         self.inbox.replacement =
             Some(RunningReplacement { droplet, reason, news, announced: None });

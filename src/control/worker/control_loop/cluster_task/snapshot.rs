@@ -32,7 +32,7 @@ impl ClusterTask<'_> {
     }
 
     fn fail_snapshot(&mut self, event: EventKind) {
-        let action = self.inbox.queue.cancel(Lane::Snapshot, Cancellation::Obstacle);
+        let action = self.inbox.queue.cancel(Lane::Snapshot, Cancellation::FailedSnapshot);
         self.carry_out(action);
         self.log(event);
     }

@@ -22,6 +22,7 @@ use crate::control::worker::driver::renewed_tag::{RenewedTag, TagKind};
 use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
 use crate::model::policy::{Warning, Warnings};
+use crate::util::text::capitalize;
 
 /// How long autoscaling holds back, so that a replacement that has just started can take the lock.
 const HEAD_START: Duration = Duration::from_secs(20);
@@ -91,7 +92,7 @@ impl ClusterTask<'_> {
             let recovery = self.recovery_before(&entry.change);
             self.inbox.queue.start_due(lane, recovery)
         } else {
-            let name = entry.change.name();
+            let name = self.name_change(&entry.change);
             let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
             self.log(notice(Level::Warning, text));
             self.state.unconfirmed = Some(Arc::new(entry.change));
@@ -106,7 +107,7 @@ impl ClusterTask<'_> {
         let obstacle = |change: &WaitingChange| {
             let operation = change.operation()?;
             if !operation.kind().id().is_of_release() && !may_follow(operation, &end.state) {
-                return Some(Cancellation::Obstacle);
+                return Some(Cancellation::FailedRecovery);
             }
             if is_stopped { Some(Cancellation::Exit) } else { None }
         };
@@ -166,9 +167,9 @@ impl ClusterTask<'_> {
         self.runner.record_cancellation(change.kind(), droplet, why);
         let event = match (why, change.awaited_snapshot()) {
             // The caller has reported these, with their cause.
-            (Cancellation::Unconfirmed, _) | (Cancellation::Obstacle, Some(_)) => return,
+            (Cancellation::Unconfirmed | Cancellation::FailedSnapshot, _) => return,
             (Cancellation::Withdrawn, _) => {
-                notice(Level::Info, format!("{} was withdrawn", change.name()))
+                notice(Level::Info, format!("{} was withdrawn", self.name_change(change)))
             }
             (Cancellation::Crash, _) | (_, None) => EventKind::OperationDropped(change.kind()),
             (_, Some(deployment)) => {
@@ -179,6 +180,11 @@ impl ClusterTask<'_> {
             }
         };
         self.log(event);
+    }
+
+    fn name_change(&self, change: &WaitingChange) -> String {
+        let (verb, object) = change.action(self.state.observation.as_deref());
+        capitalize(&verb.ongoing(&object))
     }
 
     fn notice_taken_resize(&mut self) {

@@ -229,7 +229,7 @@ impl Queue {
         let lanes: &[Lane] = match why {
             Cancellation::Reconfigured => &[Lane::Snapshot],
             Cancellation::Crash => &[Lane::Started, Lane::Snapshot, Lane::Resize],
-            Cancellation::Obstacle => &[Lane::Resize, Lane::Change, Lane::Started],
+            Cancellation::CrashedOperation => &[Lane::Resize, Lane::Change, Lane::Started],
             _ => &[Lane::Resize, Lane::Change, Lane::Started, Lane::Snapshot],
         };
         let actions = lanes.iter().filter_map(|lane| self.cancel(*lane, why)).collect();

@@ -43,7 +43,7 @@ const EVENTS: [Event; 17] = [
     Event::Fail,
     Event::LoseLock,
     Event::GiveUp(Cancellation::Exit),
-    Event::GiveUp(Cancellation::Obstacle),
+    Event::GiveUp(Cancellation::CrashedOperation),
     Event::GiveUp(Cancellation::Crash),
     Event::GiveUp(Cancellation::Reconfigured),
 ];
@@ -173,7 +173,7 @@ impl World {
         }
 
         self.running = Running::Nothing;
-        let obstacle = (event == Event::Fail).then_some(Cancellation::Obstacle);
+        let obstacle = (event == Event::Fail).then_some(Cancellation::FailedRecovery);
         let actions = self.queue.end_operation(event == Event::LoseLock, &|_| obstacle);
         self.carry_out(actions);
     }
