@@ -1,6 +1,6 @@
 //! The operations that a stopped program leaves unfinished.
 
-use crate::control::scaling::{Kind, OperationState, Outcome, Phase};
+use crate::control::scaling::{HOW_TO_CHECK, Kind, OperationState, Outcome, Phase};
 use crate::control::worker::{AppState, ClusterState, Command, EventKind, cluster_flag};
 use crate::model::cluster::{Member, PROTECT_TAG, short_list};
 use crate::util::advice::{add_flags, tag_droplet};
@@ -9,7 +9,14 @@ use crate::util::advice::{add_flags, tag_droplet};
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
     let mut lines = Vec::new();
     for cluster in &before.clusters {
-        let Some(operation) = cluster.running() else {
+        for check in cluster.checks() {
+            let outcome = find_again(check, after).and_then(|latest| latest.outcome.as_ref());
+            if !outcome.is_some_and(Outcome::is_done) {
+                let advice = add_flags(HOW_TO_CHECK, &cluster_flag(before, cluster));
+                lines.push(format!("Stopped waiting for {}. {advice}", check.names().join(", ")));
+            }
+        }
+        let Some(operation) = cluster.running_change() else {
             lines.extend(describe_arrivals(cluster, before));
             continue;
         };

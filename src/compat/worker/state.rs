@@ -175,6 +175,7 @@ impl ClusterState {
             being_replaced: None,
             metrics_outage: None,
             waiting: None,
+            workload: program::Workload::default(),
             unconfirmed: None,
         }
     }

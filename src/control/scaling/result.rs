@@ -17,6 +17,11 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
                                           scaling operation. To put it back now, run `dropscale \
                                           doctor --fix`";
 
+/// Tells the user what is open after an operation that was interrupted while it only waited for a
+/// health result.
+pub(crate) const HOW_TO_CHECK: &str = "The change was made, but it is not known whether the \
+                                       droplet works. To find out, run `dropscale status`";
+
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum OperationError {

@@ -9,8 +9,8 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::droplet::leave::KEPT;
 use super::result::{
-    DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, describe_results,
-    find_denial, summarize,
+    DropletResult, HOW_TO_CHECK, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError,
+    describe_results, find_denial, summarize,
 };
 use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
@@ -210,8 +210,7 @@ fn interrupted(run: &Run) -> OperationError {
     let advice = if run.operation.kind().is_scaling {
         HOW_TO_FINISH
     } else if run.preemption.has_given_up_lock() {
-        "The change was made, but it is not known whether the droplet works. To find out, run \
-         `dropscale status`"
+        HOW_TO_CHECK
     } else if lock(&run.leftovers).is_empty() {
         "Run it again"
     } else {

@@ -35,6 +35,21 @@ impl OperationKind {
         }
         phases
     }
+
+    /// Returns how long the phases before this one usually take.
+    pub(crate) fn expected_before(&self, end: Phase, timing: &Timing) -> Duration {
+        let earlier = self.phases.iter().take_while(|phase| **phase != end);
+        earlier.map(|phase| phase.expected(timing)).sum()
+    }
+
+    /// Returns how long the operation usually holds the lock.
+    pub(crate) fn expected_lock(&self, timing: &Timing) -> Duration {
+        match self.id() {
+            Kind::Attach => self.expected_before(Phase::Health, timing),
+            Kind::PowerOn => self.expected_before(Phase::Boot, timing),
+            _ => self.expected_duration(timing),
+        }
+    }
 }
 
 impl OperationState {

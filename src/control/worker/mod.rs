@@ -22,6 +22,7 @@ pub(crate) use control_loop::review::{Review, Reviews, start_reviews};
 pub(crate) use control_loop::shared_cache::{CacheStore, SharedCache};
 pub(crate) use control_loop::start::start_with_cache;
 pub use control_loop::start::{ClusterSetup, Handle, Setup, start};
+pub(crate) use control_loop::start_time::{StartTime, Workload};
 pub use control_loop::state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
     Quantity, cluster_flag,

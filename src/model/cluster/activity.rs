@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{
-    ClusterSpec, Member, Motive, Observation, Stage, Tag, TagValue, elapsed, format_duration,
-    short_list,
+    ClusterSpec, DropletId, Member, Motive, Observation, Stage, Tag, TagValue, elapsed,
+    format_duration, short_list,
 };
 
 /// The usual durations of an operation's steps, which are used to estimate its remaining time.
@@ -56,9 +56,10 @@ impl Activity<'_> {
         self.droplets.iter().any(|clone| clone.stage() == Stage::Joining)
     }
 
-    /// Returns true while a clone exists, but is not behind the load balancer yet.
-    pub fn has_unattached_clone(&self) -> bool {
-        self.droplets.iter().any(|clone| clone.stage() == Stage::Joining && !clone.attached)
+    /// Returns the clones that exist, but are not behind the load balancer yet.
+    pub fn unattached_clones(&self) -> Vec<DropletId> {
+        let clones = self.droplets.iter().filter(|it| it.stage() == Stage::Joining && !it.attached);
+        clones.map(|clone| clone.droplet.id).collect()
     }
 }
 

@@ -31,7 +31,7 @@ pub use account::group::{Group, GroupId, Manager, Resources};
 pub use account::pool::PoolChange;
 pub use account::pool::{Pool, PoolEvent};
 pub(crate) use account::pool::{PoolCondition, PoolStatus, quote_reason, quote_untrusted};
-pub(crate) use activity::{Activity, Addition, time_to_show_addition};
+pub(crate) use activity::{Addition, time_to_show_addition};
 pub(crate) use arrival::{Arrival, Handover};
 pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};

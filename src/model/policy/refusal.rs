@@ -364,6 +364,9 @@ impl Refusal {
 
     /// Like [`Self::explain`], with the remedies as values.
     pub(crate) fn explanation(&self, observation: &Observation) -> Advice {
+        if let Some(text) = self.describe_running_work(observation) {
+            return text.into();
+        }
         if matches!(self, Self::InFlight { .. })
             && let Some(activity) = observation.activity()
         {
@@ -377,6 +380,25 @@ impl Refusal {
             Some(leavers) => self.message().then(format!("; {leavers}")),
             None => self.message(),
         }
+    }
+
+    /// Rewords a refusal that would speak of a lock or of abandoned work, if the cause is work that
+    /// is going on.
+    fn describe_running_work(&self, observation: &Observation) -> Option<String> {
+        let is_locked = observation.lock().is_some();
+        let names = match self {
+            Self::InFlight { lock_expires_in: Some(left), .. } if !is_locked => {
+                return observation.describe_reserved_clones(*left);
+            }
+            Self::Unfinished { droplets } if is_locked => short_list(droplets, String::clone),
+            Self::NotChanged { name, why: NotChanged::Unfinished }
+                if is_locked || observation.on_their_way().any(|it| it.droplet.name == *name) =>
+            {
+                name.clone()
+            }
+            _ => return None,
+        };
+        Some(format!("an operation is still working on {names}. Try again when it has ended"))
     }
 
     /// Returns the clone that is not removed because `detach` has protected it.

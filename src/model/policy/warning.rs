@@ -46,6 +46,10 @@ impl Warning {
         Self { figures: Some(figures), ..Self::new(WarningKind::Load(strain), claim) }
     }
 
+    pub(crate) fn is_of(&self, kind: WarningKind) -> bool {
+        self.kind == kind
+    }
+
     /// Returns true if a person who has accepted this warning has accepted the later one, too.
     pub(crate) fn covers(&self, later: &Self) -> bool {
         match (self.kind, later.kind) {

@@ -45,7 +45,7 @@ impl App {
                 vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
             KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
-            KeyAction::Operate(_) | KeyAction::Replace if context.cluster.waiting.is_some() => {
+            _ if shows_waiting_change(action, &context) => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
@@ -196,11 +196,23 @@ impl App {
     pub(super) fn stops_something(&self) -> bool {
         !self.latest.demo
             && self.latest.clusters.iter().any(|cluster| {
-                cluster.is_operating()
+                cluster.running_change().is_some()
+                    || cluster.being_replaced.is_some()
                     || cluster.auto
                     || cluster.queued.is_some()
                     || cluster.waiting.is_some()
             })
+    }
+}
+
+/// Returns true for a key whose change would need the place of the one that is waiting. A rollback
+/// takes that place, unless it is the one that waits.
+fn shows_waiting_change(action: KeyAction, context: &Context) -> bool {
+    let Some(waiting) = &context.cluster.waiting else { return false };
+    match action {
+        KeyAction::Operate(_) | KeyAction::Replace | KeyAction::NewRelease => true,
+        KeyAction::RollBack => waiting.operation().is_some_and(|it| it.change.is_rollback()),
+        _ => false,
     }
 }
 

@@ -1,58 +1,79 @@
-//! The words for a confirmed change that waits for its turn.
+//! The words for when a change starts, and for one that waits for its turn. The control loop decides
+//! who waits for whom.
+
+use std::time::Duration;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::Change;
-use crate::control::worker::WaitingChange;
-use crate::model::cluster::{Activity, Addition, Urgency};
+use crate::control::scaling::{Change, OperationKind, Phase, Verb};
+use crate::control::worker::{StartTime, WaitingChange};
+use crate::model::cluster::{DropletId, format_time_left};
+use crate::model::release::droplet_names;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
 
-/// Says what a change would wait for if it were confirmed now. `None` if it would start at once.
-pub fn describe_wait(urgency: Urgency, context: &Context) -> Option<String> {
-    let cluster = context.cluster;
-    let observation = cluster.observation.as_ref()?;
-    let own_nonce = cluster.operation.as_ref().map(|operation| &operation.nonce);
-    let is_locked_by_others = observation.lock().is_some_and(|lock| Some(&lock.nonce) != own_nonce);
-    if !cluster.is_operating() && !is_locked_by_others {
-        return None;
-    }
-
-    let time = RunningOperation::find(context).map(|it| it.time(context));
-    let time =
-        time.filter(|time| !time.is_empty()).map(|time| format!(" ({time})")).unwrap_or_default();
-    let Some(activity) = observation.activity() else {
-        return Some(format!("It waits for the running operation{time}."));
+/// Completes a sentence that begins with "Starts".
+pub fn describe_start(start: &StartTime, context: &Context) -> String {
+    let timing = &context.cluster.spec.timing;
+    let running = RunningOperation::find(context);
+    let names = |ids: &[DropletId]| match &context.cluster.observation {
+        Some(observation) => droplet_names(ids, observation),
+        None => String::new(),
     };
-    let waits = format!("It waits for the operation that is {}{time}.", activity.describe());
-    if urgency == Urgency::Next || activity.addition.is_none() {
-        return Some(waits);
+    let have = |ids: &[DropletId]| if ids.len() == 1 { "has" } else { "have" };
+
+    match start {
+        StartTime::Now | StartTime::WithAddition => "now".to_owned(),
+        StartTime::BeforeAddition => {
+            "before autoscaling's addition, which goes on afterwards".to_owned()
+        }
+        StartTime::BeforeRelease => "before the rest of the release".to_owned(),
+        StartTime::AfterRecovery(_) => "after an earlier operation has been finished".to_owned(),
+        StartTime::AfterOperation => {
+            let Some(running) = running else { return "after the running operation".to_owned() };
+            let time = describe_time(&running, running.state.kind.expected_lock(timing), context);
+            format!("after {}{time}", running.describe_end())
+        }
+        StartTime::AfterJoining(ids) => {
+            let usual = OperationKind::UP.expected_before(Phase::Health, timing);
+            let time = running.map(|it| describe_time(&it, usual, context)).unwrap_or_default();
+            format!("after {} {} joined{time}", names(ids), have(ids))
+        }
+        StartTime::AfterAddition(ids) => {
+            format!(
+                "after {}, which the minimum needs",
+                Verb::ADD.completed(&names(ids), ids.len())
+            )
+        }
+        StartTime::AfterCreation(ids) => format!("after {} {} been created", names(ids), have(ids)),
+        StartTime::AfterSnapshot => "after the snapshot has been taken".to_owned(),
+        StartTime::AfterChange(earlier) => {
+            format!("after the change that is waiting: {}", name_change(earlier, context))
+        }
     }
-    let is_of_release = matches!(activity.addition, Some(Addition::Release));
-    if urgency == Urgency::Rollback && is_of_release && observation.is_trying_version() {
-        return Some("This goes first, as soon as the release can step aside.".to_owned());
-    }
-    Some(match why_lock_is_kept(&activity, context) {
-        Some(why) => format!("{waits} That cannot step aside, because {why}."),
-        None => "This goes first, and autoscaling adds its droplets afterwards.".to_owned(),
-    })
 }
 
-/// Returns `None` if an addition only waits, and a later operation can continue that.
-fn why_lock_is_kept(activity: &Activity, context: &Context) -> Option<&'static str> {
-    let spec = &context.cluster.spec;
-    let is_joining = activity.has_joining_clone();
-    match activity.addition? {
-        Addition::Release => Some("it is a step of a release"),
-        Addition::Requested => Some("a person has asked for it"),
-        Addition::HealthTrial if is_joining => Some("it tries the health check"),
-        Addition::Automatic if is_joining && !spec.has_load_balancer() => {
-            Some("only that operation checks the new queue worker")
-        }
-        Addition::Automatic if activity.has_unattached_clone() => {
-            Some("its hooks and attaching have to finish first")
-        }
-        Addition::Automatic | Addition::HealthTrial => None,
+/// Says when an operation will have run for its usual time, unless that is unknown or over.
+fn describe_time(running: &RunningOperation, usual: Duration, context: &Context) -> String {
+    let left = usual.saturating_sub(running.passed(context));
+    if left.is_zero() || running.is_release_step {
+        return String::new();
     }
+    format!(", in about {}", format_time_left(left))
+}
+
+/// Returns a sentence for each waiting change that a new one would overtake or supersede.
+pub fn describe_displaced(change: &WaitingChange, context: &Context) -> Vec<String> {
+    let displaced = context.cluster.displaced_by(change);
+    let mut sentences = Vec::new();
+    for earlier in &displaced.superseded {
+        let name = name_change(earlier, context);
+        sentences.push(format!("This cancels the change that is waiting: {name}."));
+    }
+    for earlier in &displaced.overtaken {
+        let name = name_change(earlier, context);
+        sentences.push(format!("This goes before the change that is waiting: {name}."));
+    }
+    sentences
 }
 
 /// Names a waiting change in a few words, such as `take web001 out`.
@@ -66,6 +87,10 @@ pub fn key_of_change(change: &WaitingChange, context: &Context) -> String {
     let action = match change {
         WaitingChange::Replacement(_) => KeyAction::Replace,
         WaitingChange::Operation(operation) => match operation.change {
+            Change::Up(_) => KeyAction::Operate(KeyOperation::Up),
+            Change::Down(_) => KeyAction::Operate(KeyOperation::Down),
+            Change::Deploy(_) if operation.change.is_rollback() => KeyAction::RollBack,
+            Change::Deploy(_) => KeyAction::NewRelease,
             Change::Attach(_) | Change::AttachAll => KeyAction::Operate(KeyOperation::Attach),
             Change::PowerOn(_) => KeyAction::Operate(KeyOperation::PowerOn),
             Change::Reboot(..) => KeyAction::Operate(KeyOperation::Reboot),

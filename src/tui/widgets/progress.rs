@@ -11,12 +11,11 @@ use ratatui::text::{Line, Span};
 use super::{is_attaching, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, DropletStep, Kind, OperationKind, OperationState, Phase, Selection, StepState,
-    reconstruct,
+    DropletStep, Kind, OperationKind, OperationState, Phase, StepState, reconstruct,
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, DropletId, Member, Observation, ReleaseState, Stage, elapsed, format_duration,
+    DropletId, Member, Observation, ReleaseState, Stage, elapsed, format_duration,
     format_time_left, short_list,
 };
 use crate::model::policy::ScalingAction;
@@ -145,6 +144,24 @@ impl<'a> RunningOperation<'a> {
         [with_droplets(&counted), with_droplets(if names.len() == count { &all } else { &counted })]
     }
 
+    /// Describes the end of the operation as a point in time, such as `web003 has been added`.
+    pub fn describe_end(&self) -> String {
+        let names = self.state.names();
+        if self.is_release_step {
+            return "the running step of the release".to_owned();
+        }
+        if let Some(verb) = self.kind.verb()
+            && !names.is_empty()
+        {
+            let list = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
+            return verb.completed(&list, names.len());
+        }
+        match &self.machine {
+            Some(_) => "the operation of another machine".to_owned(),
+            None => "the running operation".to_owned(),
+        }
+    }
+
     /// Returns the current step of the droplet that is furthest behind, and all of its steps.
     pub fn steps(&self, context: &Context) -> Option<[Line<'static>; 2]> {
         let operation = &*self.state;
@@ -195,7 +212,7 @@ impl<'a> RunningOperation<'a> {
         format!("about {} left", format_time_left(expected.saturating_sub(passed)))
     }
 
-    fn passed(&self, context: &Context) -> Duration {
+    pub fn passed(&self, context: &Context) -> Duration {
         Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs())
     }
 
@@ -262,13 +279,19 @@ pub fn put_back_hint(context: &Context) -> Option<(String, String)> {
     Some((key, format!("puts {clones} back")))
 }
 
-/// Describes a confirmed change that is waiting to start, without and with a key hint.
+/// Describes the confirmed changes that are waiting to start, without and with the key of the last.
 pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
-    let (text, key, effect) = if let Some(change) = &context.cluster.waiting {
-        (name_change(change, context), key_of_change(change, context), "shows")
+    let changes = context.cluster.waiting_changes();
+    let last = changes.last()?;
+    let names: Vec<String> = changes.iter().map(|change| name_change(change, context)).collect();
+    let text = names.join(", then ");
+    let (key, effect) = if context.cluster.waiting.as_ref() == Some(last) {
+        (key_of_change(last, context), "shows")
+    } else if context.cluster.waiting_resize().is_some() {
+        (key_of_change(last, context), "changes")
     } else {
-        let (text, operation) = name_resize(context)?;
-        (text, context.first_key(KeyContext::Page, KeyAction::Operate(operation)), "changes")
+        // A change whose recovery is running can no longer be withdrawn.
+        (String::new(), "")
     };
 
     let theme = context.theme();
@@ -278,23 +301,6 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
         long.push_span(Span::styled(format!("  {key} {effect} or withdraws it"), theme.label));
     }
     Some([short, long])
-}
-
-fn name_resize(context: &Context) -> Option<(String, KeyOperation)> {
-    Some(match context.cluster.waiting_resize()? {
-        Change::Up(clones) => (format!("add {}", plural(clones, "droplet")), KeyOperation::Up),
-        Change::Down(Selection::Droplets(ids)) => {
-            let droplets: Vec<&Droplet> =
-                ids.iter().filter_map(|id| context.current_droplet(*id)).collect();
-            let names = if droplets.len() == ids.len() {
-                short_list(&droplets, |droplet| droplet.name.clone())
-            } else {
-                plural(ids.len(), "droplet")
-            };
-            (format!("delete {names}"), KeyOperation::Down)
-        }
-        _ => return None,
-    })
 }
 
 /// Says which version a running release brings into service.

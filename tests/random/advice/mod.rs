@@ -14,6 +14,8 @@
 //!    time (`events`).
 //! 7. The advice for a dead clone buys no second substitute, and `L` is only advised if it can add a
 //!    droplet (`purchases`).
+//! 8. A confirmed change starts when its dialog said, unless something new happened in between.
+//!    `starts` has days of its own for that, because a person who follows the headline is never in a hurry.
 
 pub mod events;
 pub mod figures;
@@ -21,6 +23,7 @@ mod headline;
 mod onlooker;
 mod person;
 mod purchases;
+mod starts;
 mod story;
 
 use std::collections::BTreeMap;

@@ -87,7 +87,7 @@ fn find_contradiction(
     };
     let has_chart = overview.contains("╭ Requests");
     // During an operation, the dialog plans for the droplets after it, and `down` has no plan.
-    let has_plan = dialog.contains("Deletes") && !dialog.contains("after this operation");
+    let has_plan = dialog.contains("Deletes") && !dialog.contains("Starts    after");
     let down_overloads = warnings_of_down.iter().any(|(name, text)| {
         dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
     });

@@ -94,9 +94,9 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
 fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
     let reboot = Change::Reboot(clone(1), RebootMethod::Graceful);
     for (keys, reason, text, change) in [
-        ("jD", "cpu-81-60", "This goes first", Change::Detach(clone(1))),
-        ("jD", "manual", "cannot step aside", Change::Detach(clone(1))),
-        ("jb", "cpu-81-60", "waits for the operation that is adding web003", reboot),
+        ("jD", "cpu-81-60", "Starts before autoscaling's addition", Change::Detach(clone(1))),
+        ("jD", "manual", "Starts after web003 has been added", Change::Detach(clone(1))),
+        ("jb", "cpu-81-60", "Starts after web003 has been added, in about 1m 4s.", reboot),
     ] {
         let mut screen = Screen::new(Fixture::new(3).scaling_up());
         screen.update_observation(|seen| {

@@ -202,10 +202,10 @@ fn every_tab_shows_the_steps_and_what_is_waiting() {
         let_wait(&mut screen, removal_of(1));
         screen.keys(keys);
         screen.expect("Adding web003  ● booting");
-        screen.expect("Next: delete web001");
+        screen.expect("Next: remove web001");
         screen.resize(140, 36);
         screen.expect("Adding web003  ✓ created  ● booting");
-        screen.expect("Next: delete web001  d changes or withdraws it");
+        screen.expect("Next: remove web001  d changes or withdraws it");
     }
 }
 
@@ -229,7 +229,7 @@ fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
         screen.resize(width, 24);
         let now = row(&screen, 2);
         assert!(now.starts_with("Now  ✗ 42% of requests fail") && !now.contains('…'), "{now}");
-        assert!(now.contains("  T ") && now.contains("Next: delete web001"), "{now}");
+        assert!(now.contains("  T ") && now.contains("Next: remove web001"), "{now}");
         assert!(width < 100 || now.contains("Adding web003"), "{now}");
     }
 }

@@ -273,8 +273,8 @@ fn a_change_that_the_minimum_delays_does_not_claim_to_go_first() {
         seen.members.last_mut().unwrap().droplet.tags.push(record);
     });
     screen.keys("jD");
-    screen.expect("It waits for web003");
-    screen.expect_absent("goes first");
+    screen.expect("Starts after web003 has been added, which the minimum needs.");
+    screen.expect_absent("Starts before");
 }
 
 #[test]

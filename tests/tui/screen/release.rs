@@ -203,11 +203,13 @@ fn only_a_rollback_goes_before_the_canary_of_a_release() {
         screen.keys(keys);
         screen
     };
-    during_canary("t").expect("This goes first, as soon as the release can step aside.");
+    during_canary("t").expect("Starts before the rest of the release.");
 
-    let detach = during_canary("D");
-    detach.expect("It waits for the operation that is adding");
-    detach.expect_absent("goes first");
+    during_canary("D").expect("Starts after the running step of the release.");
+
+    let of_canary = during_canary("GD");
+    of_canary.expect("An operation is still working on web0");
+    of_canary.expect_absent("doctor");
 }
 
 #[test]

@@ -178,7 +178,7 @@ fn during_an_operation_it_counts_what_is_starting_or_leaving() {
     let mut screen = Screen::new(cluster(4).scaling_down());
     screen.keys("d");
     screen.expect("3 →  2 ");
-    screen.expect("after this operation");
+    screen.expect("Starts    after web003 has been removed, in about 1m");
     assert_eq!(screen.keys("y"), [down_to(2, &[clone(2)])]);
 }
 
@@ -217,7 +217,7 @@ fn quitting_says_what_was_not_started() {
     let mut screen = Screen::new(cluster(4).manual().scaling_up());
     let_wait(&mut screen, removal_of(1));
     screen.keys("q");
-    screen.expect("Removing 1 droplet from web has not started");
+    screen.expect("Removing web001 has not started");
 }
 
 /// Reports that a change was not started in a cluster that has this many droplets by now.

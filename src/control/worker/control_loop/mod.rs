@@ -18,5 +18,6 @@ pub mod outage;
 pub mod review;
 pub mod shared_cache;
 pub mod start;
+pub mod start_time;
 pub mod state;
 mod substitute;

@@ -8,8 +8,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::account::AccountOverview;
+use super::cluster_task::queue::Lane;
 use super::event::{Event, Topic};
 use super::outage::Retry;
+use super::start_time::Workload;
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -128,6 +130,7 @@ pub struct ClusterState {
     pub(crate) metrics_outage: Option<Problem>,
     /// The confirmed change that waits for its turn, unless that is a number of droplets.
     pub(crate) waiting: Option<WaitingChange>,
+    pub(crate) workload: Workload,
     /// The clone that this process is replacing. Its reservation only shows at the next refresh.
     pub(crate) being_replaced: Option<DropletId>,
     /// The last change that has gained a warning while it waited, and so has not started.
@@ -162,6 +165,7 @@ impl ClusterState {
             being_replaced: None,
             metrics_outage: None,
             waiting: None,
+            workload: Workload::default(),
             unconfirmed: None,
         }
     }
@@ -177,12 +181,20 @@ impl ClusterState {
 
     /// Returns the confirmed addition or removal that has not started.
     pub(crate) fn waiting_resize(&self) -> Option<Change> {
+        if let Some(resize) = self.workload.queue.get(Lane::Resize).and_then(WaitingChange::resize)
+        {
+            return Some(resize.change.clone());
+        }
+        // The state of a program that uses the library has no queue.
         let change = Change::from(self.queued.as_ref()?.change.clone());
         matches!(change, Change::Up(_) | Change::Down(_)).then_some(change)
     }
 
     /// Returns the confirmed release whose snapshot is being taken.
     pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
+        if let Some(release) = self.workload.queue.get(Lane::Snapshot) {
+            return release.awaited_snapshot();
+        }
         match &self.queued.as_ref()?.change {
             released::Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
             _ => None,

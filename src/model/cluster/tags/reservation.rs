@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Nonce, Observation, Role, Tag, TagValue, elapsed,
+    ClusterSpec, Droplet, Nonce, Observation, Role, Tag, TagValue, elapsed, short_list,
 };
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
@@ -86,6 +86,27 @@ impl Observation {
         let clones = self.members.iter().filter(|it| it.role == Role::Clone && !it.is_draining());
         let reservations = clones.flat_map(|clone| Reservation::of_droplet(&clone.droplet, spec));
         reservations.filter(|reservation| reservation.applies(self.at)).max()
+    }
+
+    /// Says why clones are only removed by name, if the cause is a reservation that ends after this time.
+    pub(crate) fn describe_reserved_clones(&self, ends_in: Duration) -> Option<String> {
+        let mut clones = Vec::new();
+        let mut whereabouts = None;
+        for clone in self.members.iter().filter(|it| it.role == Role::Clone) {
+            for tag in clone.droplet.tags.iter().filter_map(|tag| Tag::parse(tag)) {
+                if let TagValue::Reservation(reservation) = tag.value
+                    && elapsed(self.at, reservation.until) == ends_in
+                {
+                    clones.push(clone);
+                    whereabouts = Some(reservation.whereabouts(self.at));
+                }
+            }
+        }
+        let names = short_list(&clones, |clone| clone.droplet.name.clone());
+        Some(format!(
+            "clones are only removed by name while a command checks or replaces {names}{}",
+            whereabouts?
+        ))
     }
 
     /// Returns the reservation that applies now: of several, the one that ends last.

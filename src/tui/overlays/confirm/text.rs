@@ -3,20 +3,19 @@
 use super::{ConfirmedEffect, Dialog, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Operation, OperationKind, Plan, ReplacementPlan, Selection,
+    Change, ConfirmedRelease, Operation, OperationKind, Plan, ReplacementPlan, Verb,
 };
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
-use crate::model::cluster::{DropletId, PROTECT_TAG, Urgency};
+use crate::model::cluster::{DropletId, PROTECT_TAG};
 use crate::model::findings::Place;
 use crate::model::policy::{ScalingAction, Warning};
-use crate::model::release::{UnneededSnapshot, droplet_names};
+use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
-use crate::tui::status::waiting::{describe_wait, name_change};
+use crate::tui::status::waiting::{describe_displaced, describe_start, name_change};
 use crate::tui::view::{Context, Task};
 use crate::util::advice;
-use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
@@ -42,37 +41,23 @@ fn plan_replacement(context: &Context, id: DropletId) -> Result<(ReplacementPlan
     Ok((plan, outline))
 }
 
-/// Adds to a text what a confirmed change would wait for.
-fn with_wait(text: String, wait: Option<String>) -> String {
-    match wait {
-        Some(wait) => format!("{text}\n\n{wait}"),
-        None => text,
-    }
+/// Adds to a text when its change starts, and what that does to the changes that are waiting.
+fn with_start(text: &str, change: &WaitingChange, context: &Context) -> String {
+    let mut lines = vec![start_line(change, context)];
+    lines.extend(describe_displaced(change, context));
+    format!("{text}\n\n{}", lines.join("\n"))
 }
 
-/// Says what an operation waits for. One that the minimum refuses without new clones never goes first.
-fn describe_turn(change: &Change, context: &Context) -> Option<String> {
-    if change.kind().id().needs_no_lock() {
-        return None;
-    }
-    let situation = context.cluster.situation()?;
-    let clones = situation.needed_clones(change);
-    if clones.is_empty() {
-        return describe_wait(change.urgency(), context);
-    }
-    let names = droplet_names(&clones, situation.observation);
-    Some(format!("It waits for {names}, because the minimum needs the droplet."))
+fn start_line(change: &WaitingChange, context: &Context) -> String {
+    format!("Starts {}.", describe_start(&context.cluster.start_time(change), context))
 }
 
 /// Shows the change that is waiting, because there is only room for one.
 pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
     let change = context.cluster.waiting.as_ref()?;
+    let name = name_change(change, context);
     let mut lines =
-        vec![format!("You have confirmed this already: {}.", name_change(change, context))];
-    lines.extend(match change {
-        WaitingChange::Operation(operation) => describe_turn(&operation.change, context),
-        WaitingChange::Replacement(_) => describe_wait(change.urgency(), context),
-    });
+        vec![format!("You have confirmed this already: {name}."), start_line(change, context)];
 
     let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
     if !key.is_empty() {
@@ -88,7 +73,9 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     };
 
     let mut summary = plan.summary();
+    let mut leaving = Vec::new();
     if plan.removes_first() {
+        leaving.push(id);
         summary.warnings.extend(limit_warning(context, id));
     }
     let confirmed = ConfirmedReplacement {
@@ -101,8 +88,8 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let verb = if plan.only_deletes() { "delete" } else { "replace" };
     Dialog {
         title: format!("{}?", capitalize(verb)),
-        text: with_wait(outline, describe_wait(Urgency::Next, context)),
-        warnings: warnings(context, summary.warnings.texts()),
+        text: with_start(&outline, &WaitingChange::Replacement(confirmed), context),
+        warnings: warnings(context, context.cluster.warnings_in_turn(&summary.warnings, &leaving)),
         requests: summary.requests,
         button: Some(verb),
         effect: ConfirmedEffect {
@@ -260,7 +247,8 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
     };
 
     let mut cautions = Vec::from_iter(opposite_advice(context, kind));
-    cautions.extend(plan.warnings.texts());
+    let leaving = change.absent_droplet();
+    cautions.extend(context.cluster.warnings_in_turn(&plan.warnings, leaving.as_slice()));
     let effect = if let Some(outline) = &plan.text.outline {
         cautions.extend(outline.warnings.iter().map(|warning| context.advise(warning)));
         cautions.extend(UnneededSnapshot::describe_deletion(&deleted));
@@ -269,13 +257,14 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         context.advise(&plan.text.effect())
     };
 
+    let text = with_start(&effect, &operation.clone().into(), context);
     let run = Command::Run { cluster: context.settings.cluster, operation };
     let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
     let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
 
     Dialog {
         title: format!("{}?", change.title()),
-        text: with_wait(effect, describe_turn(change, context)),
+        text,
         warnings: warnings(context, cautions),
         requests: plan.requests,
         button: Some(kind.button),
@@ -298,43 +287,43 @@ pub(super) fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
     Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
 }
 
-/// Says which confirmed change quitting would drop.
-fn describe_waiting(cluster: &ClusterState) -> Option<String> {
-    let name = &cluster.spec.name;
-    if let Some(WaitingChange::Replacement(confirmed)) = cluster.waiting {
-        let what = if confirmed.only_deletes { "deletion" } else { "replacement" };
-        return Some(format!("A {what} in {name} has not started, and is cancelled."));
+/// Says what quitting does to the work on one cluster.
+fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> {
+    let observation = cluster.observation.as_deref();
+    let mut sentences = Vec::new();
+    if let Some(operation) = cluster.running_change() {
+        let next =
+            if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
+        sentences.push(format!("{} stops halfway.{next}", capitalize(&operation.describe_work())));
     }
-    let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {
-        Change::Up(clones) => format!("Adding {} to {name}", plural(clones, "droplet")),
-        Change::Down(Selection::Droplets(ids)) => {
-            format!("Removing {} from {name}", plural(ids.len(), "droplet"))
-        }
-        _ if cluster.awaited_snapshot().is_some() => return None,
-        other => format!("{} of {name}", other.kind().name),
-    };
-    Some(format!("{what} has not started, and is cancelled."))
+    if let Some(clone) = cluster.being_replaced.and_then(|id| observation?.droplet(id))
+        && cluster.running_change().is_none()
+    {
+        sentences
+            .push(format!("{} stops halfway.", capitalize(&Verb::REPLACE.ongoing(&clone.name))));
+    }
+
+    if let Some(name) = cluster.awaited_snapshot() {
+        sentences.push(format!("Snapshot {name} is still taken, but not released."));
+    }
+    for change in cluster.waiting_changes() {
+        let (verb, object) = change.action(observation);
+        let action = capitalize(&verb.ongoing(&object));
+        sentences.push(format!("{action} has not started, and is cancelled."));
+    }
+    sentences
 }
 
 pub(super) fn quit(context: &Context) -> Dialog {
     let mut lines = Vec::new();
     for cluster in &context.state.clusters {
-        if let Some(name) = cluster.awaited_snapshot() {
-            lines.push(format!("Snapshot {name} is still taken, but not released."));
+        for sentence in describe_interruptions(cluster, context.state.demo) {
+            if context.state.clusters.len() > 1 {
+                lines.push(format!("{}: {sentence}", cluster.spec.name));
+            } else {
+                lines.push(sentence);
+            }
         }
-        lines.extend(describe_waiting(cluster));
-        let Some(operation) = cluster.running() else { continue };
-        let names = if operation.names().is_empty() {
-            cluster.spec.name.clone()
-        } else {
-            operation.names().join(", ")
-        };
-        let next = if context.state.demo {
-            ""
-        } else {
-            " The next scaling operation, on any machine, finishes it."
-        };
-        lines.push(format!("{} of {names} stops halfway.{next}", operation.kind.activity));
     }
 
     if context.state.clusters.iter().any(|cluster| cluster.auto) {

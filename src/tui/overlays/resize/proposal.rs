@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 use super::choice::{Choice, Start, Wanted};
 use super::keep::Keep;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{Change, Kind, Plan, PlannedDroplets, Resize};
+use crate::control::scaling::{Change, Plan, PlannedDroplets, Resize};
 use crate::model::cluster::{DropletId, Member, TemporaryLimits};
 use crate::model::policy::Refusal;
 use crate::tui::view::Context;
-use crate::tui::widgets::RunningOperation;
 use crate::util::amount::plural;
 
 pub enum ProposedAction {
@@ -44,8 +43,6 @@ pub struct Proposal<'a> {
     pub keep: Keep,
     /// The limits that are written with the addition.
     pub kept: Option<TemporaryLimits>,
-    /// The operation that has to finish first.
-    pub waits_for: Option<RunningOperation<'a>>,
     /// Why the plan cannot be confirmed.
     pub obstacle: Option<String>,
     /// The clones that the plan deletes.
@@ -57,7 +54,6 @@ impl<'a> Proposal<'a> {
     pub fn new(choice: &Choice, context: &Context<'a>) -> Option<Self> {
         let start = Start::of(context.cluster)?;
         let number = choice.number(&start);
-        let is_addition = number > start.count;
         let mut proposal = Self {
             step: plan_step(number, choice, &start, context),
             start,
@@ -65,7 +61,6 @@ impl<'a> Proposal<'a> {
             named: choice.serving(),
             keep: Keep::Needless,
             kept: None,
-            waits_for: operation_before(is_addition, context),
             obstacle: None,
             deleted: BTreeSet::new(),
         };
@@ -189,15 +184,6 @@ impl<'a> Proposal<'a> {
                         accepted it";
             return Some(text.to_owned());
         }
-
-        // Only one waiting change can be shown and withdrawn.
-        let has_other = context.cluster.queued.is_some() || context.cluster.waiting.is_some();
-        let is_queue_taken = has_other && self.start.waiting.is_none();
-        if is_queue_taken && self.waits_for.is_some() {
-            let text = "another change is waiting already. You can confirm as soon as the running \
-                        operation has finished";
-            return Some(text.to_owned());
-        }
         None
     }
 }
@@ -240,12 +226,4 @@ fn explain_no_change(choice: &Choice, start: &Start, context: &Context) -> Strin
         return unchanged;
     }
     format!("{unchanged} To remove some, close this dialog and press {key}.")
-}
-
-fn operation_before<'a>(is_addition: bool, context: &Context<'a>) -> Option<RunningOperation<'a>> {
-    let is_adding = context.cluster.running().is_some_and(|own| own.kind.id() == Kind::Up);
-    if is_addition && is_adding {
-        return None;
-    }
-    RunningOperation::find(context)
 }

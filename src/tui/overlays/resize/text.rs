@@ -8,7 +8,8 @@ use ratatui::text::{Line, Span};
 use super::keep::Keep;
 use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, Plan, PlannedDroplets, Selection};
+use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::control::worker::{StartTime, WaitingChange};
 use crate::model::cluster::{
     Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
 };
@@ -19,6 +20,7 @@ use crate::tui::overlays::confirm::{opposite_advice, warnings};
 use crate::tui::overlays::dialog::{list_requests, warning};
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::status::figures::Figures;
+use crate::tui::status::waiting::{describe_displaced, describe_start};
 use crate::tui::view::Context;
 use crate::tui::widgets::{Value, fit_span};
 use crate::util::amount::{dollars, plural};
@@ -317,7 +319,14 @@ impl<'a> Text<'a> {
     /// Says when the change starts, and what else is running or waiting.
     fn other_work(&self) -> Vec<Line<'static>> {
         let start = &self.proposal.start;
-        let mut lines = Vec::from_iter(self.start_time());
+        let mut lines = Vec::new();
+        if let Some(resize) = self.proposal.resize()
+            && self.proposal.obstacle.is_none()
+        {
+            let change = WaitingChange::from(resize.operation());
+            lines.push(self.start_time(&change));
+            lines.extend(describe_displaced(&change, self.context).into_iter().map(Line::from));
+        }
 
         if let Some(waiting) = start.waiting_serving() {
             let label = if self.proposal.plan().is_some() { "Replaces" } else { "Waiting" };
@@ -327,16 +336,16 @@ impl<'a> Text<'a> {
         lines
     }
 
-    fn start_time(&self) -> Option<Line<'static>> {
-        let kind = self.proposal.plan()?.change.kind();
-        if self.proposal.obstacle.is_some() {
-            return None;
+    fn start_time(&self, change: &WaitingChange) -> Line<'static> {
+        let start = self.context.cluster.start_time(change);
+        let mut spans = vec![describe_start(&start, self.context).into()];
+        if matches!(start, StartTime::Now | StartTime::WithAddition) {
+            spans.extend(self.duration(change.kind()).map(|text| self.remark(&text)));
         }
-        if let Some(running) = &self.proposal.waits_for {
-            let remark = self.remark(&format!("{}, {}", running.title, running.time(self.context)));
-            return Some(self.row("Starts", vec!["after this operation:".into(), remark]));
-        }
+        self.row("Starts", spans)
+    }
 
+    fn duration(&self, kind: &OperationKind) -> Option<String> {
         let spec = &self.context.cluster.spec;
         let is_addition = kind.direction == ScalingAction::Up;
         // The removal of a queue worker takes as long as its jobs.
@@ -344,12 +353,11 @@ impl<'a> Text<'a> {
             return None;
         }
         let observation = &self.proposal.start.expected.observation;
-        let remark = if is_addition && observation.preparation_tag(spec).is_some() {
+        Some(if is_addition && observation.preparation_tag(spec).is_some() {
             format!("allow {} for `clone.prepare`", format_duration(observation.preparation_time()))
         } else {
             format!("takes about {}", format_duration(kind.expected_duration(&spec.timing)))
-        };
-        Some(self.row("Starts", vec!["now".into(), self.remark(&remark)]))
+        })
     }
 
     /// Warns of a load that is close to an overload, which the table would name itself.
@@ -385,7 +393,8 @@ impl<'a> Text<'a> {
                     texts.push(format!("another command is working on {}", clone.name));
                 }
             }
-            texts.extend(plan.warnings.texts());
+            let leaving: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
+            texts.extend(self.context.cluster.warnings_in_turn(&plan.warnings, &leaving));
             if let Some(limits) = self.proposal.plan_of_limits() {
                 texts.extend(limits.warnings.texts());
             }

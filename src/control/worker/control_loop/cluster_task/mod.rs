@@ -5,7 +5,7 @@ mod arrivals;
 mod fast_path;
 mod operations;
 mod put_back;
-mod queue;
+pub(super) mod queue;
 mod replacement;
 mod schedule;
 mod snapshot;
@@ -32,6 +32,7 @@ use super::detail_schedule::DetailSchedule;
 use super::event::EventKind;
 use super::outage::Outage;
 use super::start::{ClusterSetup, Shared};
+use super::start_time::Workload;
 use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
 use super::{detail, event};
 use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, WaitingResize};
@@ -149,6 +150,7 @@ impl<'a> ClusterTask<'a> {
     pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
         let mut state = shared.state.borrow().clusters[index].clone();
         mark_crashed(&mut state, shared.cloud.clock().now());
+        state.workload = Workload::default();
 
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();

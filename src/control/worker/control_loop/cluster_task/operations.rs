@@ -98,7 +98,14 @@ impl ClusterTask<'_> {
     pub(super) fn continue_beside(&mut self) {
         let Some(running) = self.operation.take() else { return };
         self.beside.spawn(async move { Ok(running.await?.state) });
+        if let Some(current) = self.state.workload.current.take()
+            && let Some(shown) = &self.state.operation
+            && shown.kind == current.kind()
+        {
+            self.state.workload.checks.push(Arc::clone(shown));
+        }
         self.inbox.queue.take(Lane::Started);
+        self.publish_queue();
         self.operation_ended_at = Instant::now();
         self.refresh_soon();
     }
@@ -109,6 +116,7 @@ impl ClusterTask<'_> {
     ) {
         match result {
             Ok(Ok(operation)) => {
+                self.state.workload.checks.retain(|check| check.nonce != operation.nonce);
                 self.record_end(&operation, false);
                 if self.state.running().is_some_and(|shown| shown.nonce == operation.nonce) {
                     self.handle_progress(operation);
@@ -172,22 +180,6 @@ impl ClusterTask<'_> {
             drop(shared);
             end
         }
-    }
-
-    pub(super) fn recovery_before(&self, change: &WaitingChange) -> Option<Operation> {
-        let operation = change.operation()?;
-        match self.state.next(&Goal::Request(operation.clone()))? {
-            Next::Do(first) if first.operation != *operation => Some(first.operation),
-            _ => None,
-        }
-    }
-
-    pub(super) fn is_locked_by_others(&self) -> bool {
-        let Some(observation) = &self.state.observation else { return false };
-        let Some(lock) = observation.lock() else { return false };
-        // The steps of a replacement are shown like our operations, but run beside this task.
-        self.inbox.replacement.is_some()
-            || self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
     }
 
     /// Runs the operation that is due, or reports why it is refused. Returns false if none is due.
@@ -264,6 +256,7 @@ impl ClusterTask<'_> {
         let steering = self.controls.steering.for_next_operation();
         self.controls = OperationControls::new(Some(&operation.change), steering);
         let reporter = self.reporter_with_cause(operation.cause());
+        self.state.workload.current = Some(operation.clone());
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
@@ -341,6 +334,7 @@ impl ClusterTask<'_> {
 
     pub(super) fn handle_operation_end(&mut self, result: Result<OperationEnd, JoinError>) {
         self.operation = None;
+        self.state.workload.current = None;
         self.operation_ended_at = Instant::now();
         match result {
             Ok(mut end) => {

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ClusterTask;
+use super::operations::mark_crashed;
 use crate::control::scaling::{OperationState, Reporter};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
@@ -26,6 +27,13 @@ pub struct RunningReplacement {
     pub(super) news: mpsc::UnboundedReceiver<News>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
+}
+
+impl RunningReplacement {
+    /// Returns true until the first step has been reported.
+    pub(super) fn is_starting(&self) -> bool {
+        self.announced.is_none()
+    }
 }
 
 pub(super) enum News {
@@ -142,6 +150,10 @@ impl ClusterTask<'_> {
             }
             None => {
                 self.inbox.replacement = None;
+                // A step that has not reported its end would hold up every later change.
+                if self.operation.is_none() && self.state.running_change().is_some() {
+                    mark_crashed(&mut self.state, self.shared.cloud.clock().now());
+                }
                 self.publish_queue();
                 self.refresh_soon();
             }

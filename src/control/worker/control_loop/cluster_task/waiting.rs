@@ -10,12 +10,14 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::ClusterTask;
 use super::queue::{Action, Lane};
+use super::replacement::RunningReplacement;
 use crate::control::next::may_follow;
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection,
+    Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize,
 };
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::control_loop::start_time::StartTime;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::renewed_tag::{RenewedTag, TagKind};
@@ -30,18 +32,12 @@ const HEAD_START: Duration = Duration::from_secs(20);
 impl ClusterTask<'_> {
     /// Starts a change that the user has confirmed, or lets it wait.
     pub(super) fn request_change(&mut self, change: WaitingChange) {
+        self.publish_queue();
         let warnings = self.warnings(&change);
-        let is_blocked =
-            change.may_wait() && (self.is_busy() || awaits_clones(&change, &self.state));
-        if is_blocked {
-            let actions = self.inbox.queue.wait(change, warnings);
-            self.carry_out(actions);
-            self.schedule();
-        } else {
-            let recovery = self.recovery_before(&change);
-            let actions = self.inbox.queue.start_now(change, warnings, recovery);
-            self.carry_out(actions);
-        }
+        let start = self.state.start_time(&change);
+        let actions = self.inbox.queue.confirm(change, warnings, &start);
+        self.carry_out(actions);
+        self.schedule();
     }
 
     pub(super) fn request_resize(&mut self, resize: Resize) {
@@ -77,11 +73,16 @@ impl ClusterTask<'_> {
 
     /// Starts the change of a lane if nothing is in its way, and its plan has gained no warning.
     pub(super) fn start_due(&mut self, lane: Lane) {
-        self.inbox.queue.review(|change| awaits_clones(change, &self.state));
+        self.publish_queue();
         let Some(entry) = self.inbox.queue.due(lane).cloned() else { return };
-        if self.is_busy() || self.is_observation_outdated() {
+        if self.is_observation_outdated() {
             return;
         }
+        let recovery = match self.state.start_time(&entry.change) {
+            StartTime::Now => None,
+            StartTime::AfterRecovery(recovery) => Some(recovery),
+            _ => return,
+        };
 
         let mut warnings = self.warnings(&entry.change);
         warnings.0.retain(|new| !entry.accepted.iter().any(|old| old.covers(new)));
@@ -89,7 +90,6 @@ impl ClusterTask<'_> {
             if matches!(entry.change, WaitingChange::Replacement(_)) {
                 self.inbox.head_start_until = Some(Instant::now() + HEAD_START);
             }
-            let recovery = self.recovery_before(&entry.change);
             self.inbox.queue.start_due(lane, recovery)
         } else {
             let name = self.name_change(&entry.change);
@@ -148,6 +148,9 @@ impl ClusterTask<'_> {
         self.state.set_queued(queue.shown().cloned());
         self.state.waiting = queue.get(Lane::Change).cloned();
         self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
+        self.state.workload.queue = self.inbox.queue.clone();
+        self.state.workload.is_replacement_starting = self.has_head_start()
+            && self.inbox.replacement.as_ref().is_some_and(RunningReplacement::is_starting);
         self.needs_publish = true;
     }
 
@@ -208,10 +211,6 @@ impl ClusterTask<'_> {
         self.run_beside(Operation::requested(Change::Limit(Some(limits))));
     }
 
-    fn is_busy(&self) -> bool {
-        self.operation.is_some() || self.is_locked_by_others()
-    }
-
     /// Returns true if the observation predates the last operation's end, and so may not show it.
     pub(super) fn is_observation_outdated(&self) -> bool {
         self.observed_at < self.operation_ended_at
@@ -223,7 +222,10 @@ impl ClusterTask<'_> {
 
     /// Returns the new clones without which the minimum refuses the waiting change.
     pub(super) fn needed_clones(&self) -> Vec<DropletId> {
-        self.inbox.queue.get(Lane::Change).map(|it| needed_by(it, &self.state)).unwrap_or_default()
+        match self.inbox.queue.get(Lane::Change).and_then(|it| self.state.wait_for_clones(it)) {
+            Some(StartTime::AfterAddition(clones)) => clones,
+            _ => Vec::new(),
+        }
     }
 
     /// Returns what the dialog would warn of now. A refusal is left to the operation.
@@ -265,7 +267,7 @@ impl ClusterTask<'_> {
         };
         self.controls.steering.urgent.set(urgency);
 
-        let is_behind_others = self.is_locked_by_others() || queue.was_locked_out;
+        let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;
         let is_starting = queue.is_starting() || self.has_head_start();
         // Without current data, the change could not start when the lock is free.
         if self.retry_at.is_some() || (!needs_lock && !is_starting) {
@@ -302,19 +304,10 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true if a change needs new clones for the minimum, or removes one that cannot be deleted yet.
+/// Returns true if a change waits for clones. A number of droplets also does until any are known.
 fn awaits_clones(change: &WaitingChange, state: &ClusterState) -> bool {
-    let Some(resize) = change.resize() else { return !needed_by(change, state).is_empty() };
-    let Some(observation) = &state.observation else { return true };
-    let Change::Down(Selection::Droplets(ids)) = &resize.change else { return false };
-    observation.being_created().any(|clone| ids.contains(&clone.droplet.id))
-}
-
-fn needed_by(change: &WaitingChange, state: &ClusterState) -> Vec<DropletId> {
-    match (change.operation(), state.situation()) {
-        (Some(operation), Some(situation)) => situation.needed_clones(&operation.change),
-        _ => Vec::new(),
-    }
+    let is_unread = change.resize().is_some() && state.observation.is_none();
+    is_unread || state.wait_for_clones(change).is_some()
 }
 
 fn too_late() -> EventKind {

@@ -1,5 +1,6 @@
 //! The confirmed changes that have not run yet. This is a state machine without a clock or I/O:
 //! `ClusterTask` tells it what has happened, and carries out the [`Action`]s that it answers with.
+//! Whether a change has to wait at all is a question for `start_time`.
 //!
 //! Each [`Lane`] has at most one entry, so a number of droplets and another change wait side by side.
 //!
@@ -8,9 +9,10 @@
 //! | It is confirmed | Adjusts the number that waits. | Starts if nothing is in its way. Otherwise it waits, and supersedes the change that waits. | Waits for its snapshot, and supersedes any release that waits. |
 //! | Any other release is confirmed | | | Is superseded. |
 //! | It waits for | the creation of a clone that it removes, and its turn | new clones that the minimum needs, and its turn | its snapshot, and then like another change |
-//! | The cluster is free | Starts second. | Starts first, unless its plan has gained a warning. | |
+//! | The cluster is free | Starts second, but an addition starts before a later change that is not urgent, such as `b`. | Otherwise starts first, unless its plan has gained a warning. | |
 //! | An earlier operation is unfinished | A recovery runs first. It then waits for its turn again. | A recovery runs first. It follows at once. | |
-//! | That recovery fails | Is cancelled. | Is cancelled. | |
+//! | That recovery fails on its droplets | Goes on beside them. | Goes on beside them. | |
+//! | That recovery fails before it works on any | Is cancelled. | Is cancelled. | |
 //! | Another machine gets the lock first | Waits again. | Waits again, unless another change waits by now. | |
 //! | It is withdrawn | Is cancelled, until its operation has locked the cluster. | Is cancelled, until it has started. | |
 //! | An operation crashes | Is cancelled. | Is cancelled. | Stays. |
@@ -29,7 +31,9 @@ use std::collections::BTreeMap;
 
 use crate::control::scaling::{Kind, Operation, Resize};
 use crate::control::worker::command::WaitingChange;
+use crate::control::worker::control_loop::start_time::StartTime;
 use crate::control::worker::controller::runner::Cancellation;
+use crate::model::cluster::Urgency;
 use crate::model::policy::Warnings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,9 +86,28 @@ pub struct Queue {
     entries: BTreeMap<Lane, Entry>,
     /// Whether the last operation was that of a change, and has lost the lock to another machine.
     pub was_locked_out: bool,
+    /// Whether the change that waits was confirmed after the addition that waits, and yields to it.
+    is_addition_first: bool,
 }
 
 impl Queue {
+    /// Starts a confirmed change, or lets it wait. A number of droplets always waits for fresh data.
+    pub fn confirm(
+        &mut self,
+        change: WaitingChange,
+        accepted: Warnings,
+        start: &StartTime,
+    ) -> Vec<Action> {
+        match start {
+            _ if change.resize().is_some() => self.wait(change, accepted),
+            StartTime::Now => self.start_now(change, accepted, None),
+            StartTime::AfterRecovery(first) => {
+                self.start_now(change, accepted, Some(first.clone()))
+            }
+            _ => self.wait(change, accepted),
+        }
+    }
+
     /// Lets a confirmed change wait.
     pub fn wait(&mut self, change: WaitingChange, accepted: Warnings) -> Vec<Action> {
         let mut actions = self.supersede_releases(&change);
@@ -96,6 +119,12 @@ impl Queue {
             None => (Lane::Change, Wait::Turn),
         };
 
+        match lane {
+            Lane::Change => self.is_addition_first = self.addition_ahead_of(&change).is_some(),
+            // An addition keeps its place while it is only adjusted.
+            Lane::Resize => self.is_addition_first &= self.addition().is_some(),
+            Lane::Snapshot | Lane::Started => {}
+        }
         if lane != Lane::Resize {
             actions.extend(self.cancel(lane, Cancellation::Superseded));
         }
@@ -104,7 +133,7 @@ impl Queue {
     }
 
     /// Starts a confirmed change that has nothing to wait for, except perhaps this recovery.
-    pub fn start_now(
+    fn start_now(
         &mut self,
         change: WaitingChange,
         accepted: Warnings,
@@ -214,6 +243,7 @@ impl Queue {
         if self.entries.contains_key(&Lane::Change) {
             return Some(Action::Cancel(entry.change, Cancellation::Superseded));
         }
+        self.is_addition_first = false;
         self.entries.insert(Lane::Change, Entry { waits_for: Wait::Turn, ..entry });
         None
     }
@@ -250,6 +280,39 @@ impl Queue {
     pub fn due(&self, lane: Lane) -> Option<&Entry> {
         let entry = self.entries.get(&lane)?;
         matches!(entry.waits_for, Wait::Turn | Wait::TurnAfterRecovery).then_some(entry)
+    }
+
+    /// Returns the waiting change that starts before this one, which may be waiting itself.
+    pub fn ahead_of(&self, change: &WaitingChange) -> Option<&WaitingChange> {
+        if let Some(started) = self.get(Lane::Started) {
+            return Some(started);
+        }
+        if let Some(resize) = change.resize() {
+            if resize.is_addition() && self.is_addition_first && self.addition().is_some() {
+                return None;
+            }
+            return self.due(Lane::Change).map(|entry| &entry.change);
+        }
+        if self.get(Lane::Change) == Some(change) {
+            return self.addition().filter(|_| self.is_addition_first);
+        }
+        self.addition_ahead_of(change)
+    }
+
+    /// Returns the waiting addition, if a new change yields to it. The addition may be meant to make
+    /// room for that change.
+    fn addition_ahead_of(&self, new: &WaitingChange) -> Option<&WaitingChange> {
+        if new.urgency() == Urgency::Next { self.addition() } else { None }
+    }
+
+    fn addition(&self) -> Option<&WaitingChange> {
+        self.get(Lane::Resize).filter(|change| change.resize().is_some_and(Resize::is_addition))
+    }
+
+    /// Returns the changes that another one can still overtake.
+    pub fn in_turn(&self) -> impl Iterator<Item = &WaitingChange> {
+        let entries = [Lane::Change, Lane::Resize].map(|lane| self.entries.get(&lane));
+        entries.into_iter().flatten().filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
     }
 
     /// Returns the waiting operation that is published. A replacement is published separately.

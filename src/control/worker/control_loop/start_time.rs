@@ -1,0 +1,257 @@
+//! When a change starts if it is confirmed now. The control loop acts on this answer, and every dialog
+//! shows it, so neither has a rule of its own. The order of the changes that wait is that of `queue`.
+
+use std::sync::Arc;
+
+use super::cluster_task::queue::{Action, Lane, Queue};
+use super::state::ClusterState;
+use crate::control::next::{Goal, Next, Situation};
+use crate::control::scaling::{Change, Kind, Operation, OperationState, Resize, Selection};
+use crate::control::worker::command::WaitingChange;
+use crate::model::cluster::{Addition, DropletId, Urgency, short_list};
+use crate::model::policy::{WarningKind, Warnings};
+
+/// What a control loop has in hand. Its last refresh may not show any of that yet.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Workload {
+    /// The operation that the loop has started, until that ends or releases the lock.
+    pub(super) current: Option<Operation>,
+    /// The operations that have released the lock, and only wait for a health result.
+    pub(super) checks: Vec<Arc<OperationState>>,
+    /// Whether a replacement has had its turn, and is about to lock the cluster.
+    pub(super) is_replacement_starting: bool,
+    pub(super) queue: Queue,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum StartTime {
+    Now,
+    /// The running scale-up adds the clones at once, beside its own.
+    WithAddition,
+    /// Autoscaling's addition steps aside.
+    BeforeAddition,
+    /// The running step of a release steps aside.
+    BeforeRelease,
+    /// This recovery starts now, and the change follows it.
+    AfterRecovery(Operation),
+    /// The running operation keeps the lock, here or on another machine.
+    AfterOperation,
+    /// Autoscaling's addition steps aside once these clones have joined the load balancer.
+    AfterJoining(Vec<DropletId>),
+    /// The minimum needs these new clones.
+    AfterAddition(Vec<DropletId>),
+    /// The change removes these clones, which cannot be deleted while they are being created.
+    AfterCreation(Vec<DropletId>),
+    AfterSnapshot,
+    /// This change is waiting, too, and has its turn first.
+    AfterChange(WaitingChange),
+}
+
+/// What confirming a change does to those that are waiting.
+#[derive(Debug, Default)]
+pub(crate) struct Displaced {
+    pub overtaken: Vec<WaitingChange>,
+    pub superseded: Vec<WaitingChange>,
+}
+
+impl ClusterState {
+    pub(crate) fn start_time(&self, change: &WaitingChange) -> StartTime {
+        if change.kind().id().needs_no_lock() {
+            return StartTime::Now;
+        }
+        if change.awaited_snapshot().is_some() {
+            return StartTime::AfterSnapshot;
+        }
+        let is_resize = change.resize().is_some();
+        if !change.may_wait() && !is_resize {
+            return self.start_in_free_cluster(change);
+        }
+        if let Some(wait) = self.wait_for_clones(change) {
+            return wait;
+        }
+
+        if change.resize().is_some_and(Resize::is_addition) && self.takes_more_clones() {
+            return StartTime::WithAddition;
+        }
+        if let Some(earlier) = self.workload.queue.ahead_of(change) {
+            return StartTime::AfterChange(earlier.clone());
+        }
+        if self.is_busy() || (is_resize && self.workload.is_replacement_starting) {
+            return self.start_in_busy_cluster(change.urgency());
+        }
+        self.start_in_free_cluster(change)
+    }
+
+    /// Returns the waiting changes that a new one would overtake or supersede.
+    pub(crate) fn displaced_by(&self, change: &WaitingChange) -> Displaced {
+        let mut displaced = Displaced::default();
+        if change.kind().id().needs_no_lock() {
+            return displaced;
+        }
+
+        let start = self.start_time(change);
+        let mut queue = self.workload.queue.clone();
+        for action in queue.confirm(change.clone(), Warnings::default(), &start) {
+            if let Action::Cancel(earlier, _) = action {
+                displaced.superseded.push(earlier);
+            }
+        }
+
+        let is_next = !matches!(
+            start,
+            StartTime::AfterAddition(_)
+                | StartTime::AfterCreation(_)
+                | StartTime::AfterSnapshot
+                | StartTime::AfterChange(_)
+        );
+        if is_next {
+            displaced.overtaken.extend(queue.in_turn().filter(|it| *it != change).cloned());
+        }
+        displaced
+    }
+
+    /// Returns the confirmed changes that wait for anything but a snapshot, the next one first.
+    pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
+        let queue = &self.workload.queue;
+        let mut changes = Vec::from_iter(self.waiting.clone());
+        if let Some(change) = self.waiting_resize() {
+            let is_second = queue.get(Lane::Resize).is_some_and(|it| queue.ahead_of(it).is_some());
+            let position = if is_second { changes.len() } else { 0 };
+            changes.insert(position, Operation::requested(change).into());
+        }
+        // The scaling of a program or of the service's URL is in the list already.
+        if let Some(started) = queue.get(Lane::Started).filter(|change| change.may_wait()) {
+            changes.insert(0, started.clone());
+        }
+        changes
+    }
+
+    /// Returns the operation of this process that is running, unless it has made its change and only
+    /// waits for a health result.
+    pub(crate) fn running_change(&self) -> Option<&OperationState> {
+        self.running().filter(|running| self.checks().all(|check| check.nonce != running.nonce))
+    }
+
+    /// Returns the operations of this process that only wait for a health result.
+    pub(crate) fn checks(&self) -> impl Iterator<Item = &OperationState> {
+        self.workload.checks.iter().map(Arc::as_ref)
+    }
+
+    /// Returns the warnings of a plan for a dialog. The change takes the `leaving` droplets away.
+    pub(crate) fn warnings_in_turn(
+        &self,
+        planned: &Warnings,
+        leaving: &[DropletId],
+    ) -> Vec<String> {
+        let mut warnings = planned.clone();
+        // The plan ignores the lock, so it takes the work of a running operation for abandoned.
+        if self.is_busy() || self.observation.as_ref().is_some_and(|seen| seen.lock().is_some()) {
+            warnings.0.retain(|warning| !warning.is_of(WarningKind::Unfinished));
+        }
+        if !leaving.is_empty() {
+            warnings.extend(self.warn_of_unchecked(leaving));
+        }
+        warnings.texts()
+    }
+
+    /// Names the droplets that have just returned to service, and may not work.
+    fn warn_of_unchecked(&self, leaving: &[DropletId]) -> Option<String> {
+        let is_return = |it: &&OperationState| matches!(it.kind.id(), Kind::Attach | Kind::PowerOn);
+        let returns = self.checks().chain(self.running_change().filter(is_return));
+        let names: Vec<&str> = returns
+            .flat_map(|operation| &operation.clones)
+            .filter(|clone| clone.droplet.is_some_and(|id| !leaving.contains(&id)))
+            .filter_map(|clone| clone.name.as_deref())
+            .collect();
+
+        let rest = match names.len() {
+            0 => return None,
+            1 => "has not passed its health check yet",
+            _ => "have not passed their health checks yet",
+        };
+        Some(format!("{} {rest}", short_list(&names, |name| *name)))
+    }
+
+    /// Returns the new clones that a change waits for, whether or not the cluster is free.
+    pub(super) fn wait_for_clones(&self, change: &WaitingChange) -> Option<StartTime> {
+        let situation = self.situation()?;
+        let requested = &change.operation()?.change;
+        if let Change::Down(Selection::Droplets(ids)) = requested {
+            let created = situation.observation.being_created().map(|clone| clone.droplet.id);
+            let awaited: Vec<DropletId> = created.filter(|id| ids.contains(id)).collect();
+            return if awaited.is_empty() { None } else { Some(StartTime::AfterCreation(awaited)) };
+        }
+        let needed = situation.needed_clones(requested);
+        if needed.is_empty() { None } else { Some(StartTime::AfterAddition(needed)) }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.workload.current.is_some()
+            || self.running_change().is_some()
+            || self.is_locked_by_others()
+    }
+
+    pub(super) fn is_locked_by_others(&self) -> bool {
+        let Some(lock) = self.observation.as_ref().and_then(|seen| seen.lock()) else {
+            return false;
+        };
+        // The steps of a replacement are shown like our operations, but run beside the loop.
+        self.being_replaced.is_some()
+            || self.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
+    }
+
+    /// Returns true during a scale-up of the loop itself. That of a replacement takes no more clones.
+    fn takes_more_clones(&self) -> bool {
+        if let Some(current) = &self.workload.current {
+            return current.kind().id() == Kind::Up;
+        }
+        self.being_replaced.is_none() && self.running().is_some_and(|it| it.kind.id() == Kind::Up)
+    }
+
+    fn start_in_free_cluster(&self, change: &WaitingChange) -> StartTime {
+        if let Some(operation) = change.operation()
+            && let Some(Next::Do(first)) = self.next(&Goal::Request(operation.clone()))
+            && first.operation != *operation
+        {
+            return StartTime::AfterRecovery(first.operation);
+        }
+        StartTime::Now
+    }
+
+    /// Says whether the running operation steps aside, by the rules of `scaling::run::preemption`.
+    fn start_in_busy_cluster(&self, urgency: Urgency) -> StartTime {
+        let Some(Situation { observation, spec, .. }) = self.situation() else {
+            return StartTime::AfterOperation;
+        };
+        if urgency == Urgency::Next {
+            return StartTime::AfterOperation;
+        }
+
+        let current = self.workload.current.as_ref();
+        let Some(activity) = observation.activity() else {
+            let is_adding = match current {
+                Some(own) => own.gives_way() && own.kind().id() == Kind::Up,
+                None => self.is_locked_by_others() && observation.is_autoscaling_adding(spec),
+            };
+            return if is_adding { StartTime::BeforeAddition } else { StartTime::AfterOperation };
+        };
+
+        let is_joining = activity.has_joining_clone();
+        let unattached = activity.unattached_clones();
+        match activity.addition {
+            Some(Addition::Release)
+                if urgency == Urgency::Rollback && observation.is_trying_version() =>
+            {
+                StartTime::BeforeRelease
+            }
+            None | Some(Addition::Release | Addition::Requested) => StartTime::AfterOperation,
+            // The clones are left over from an addition, and our operation has another purpose.
+            _ if current.is_some_and(|own| !own.gives_way()) => StartTime::AfterOperation,
+            // Only the operation that has added such a clone can judge it.
+            Some(Addition::HealthTrial) if is_joining => StartTime::AfterOperation,
+            _ if is_joining && !spec.has_load_balancer() => StartTime::AfterOperation,
+            _ if !unattached.is_empty() => StartTime::AfterJoining(unattached),
+            _ => StartTime::BeforeAddition,
+        }
+    }
+}
