@@ -237,7 +237,7 @@ pub enum NotReleased {
     Waiting,
     #[error("another machine has started a release")]
     Changed,
-    #[error("{version} is rejected, and its rollback starts: {why}")]
+    #[error("{version} is rejected: {why}. Its rollback starts")]
     Rejected { version: String, why: String },
     #[error("the snapshot with the ID {id} no longer exists")]
     SnapshotDeleted { id: u64 },

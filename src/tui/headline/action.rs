@@ -13,8 +13,8 @@ use crate::tui::status::connecting::describe_wait;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 use crate::tui::widgets::{
-    PendingRelease, RunningOperation, describe_release, put_back_hint, release_clock,
-    waiting_change,
+    PendingRelease, RunningOperation, describe_release, put_back_hint, reason_to_stop,
+    release_clock, waiting_change,
 };
 
 pub struct Action {
@@ -168,7 +168,7 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
     }
 
     let observation = cluster.observation.as_ref()?;
-    let activity = describe_release(observation)?;
+    let activity = describe_release(context)?;
     let ReleaseProgress { step, text, .. } =
         ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
     let style = match step {
@@ -180,8 +180,11 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
     let mut row = Row::titled(activity, style);
     if !has_own_words {
         let is_blocked = matches!(step, NextStep::Blocked(_));
-        let text =
-            if is_blocked { "The release is blocked".to_owned() } else { context.complete(&text) };
+        let text = match reason_to_stop(context) {
+            Some(why) => context.sentence(&why.to_string()),
+            None if is_blocked => "The release is blocked".to_owned(),
+            None => context.complete(&text),
+        };
         row.add(Part::new(Priority::High, context.highlight(text)));
         if let Some(time) = release_clock(context) {
             row.add(Part::new(Priority::Medium, Line::styled(time, theme.label)));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use super::{is_attaching, release_clock};
+use super::{is_attaching, reason_to_stop, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
     DropletStep, Kind, OperationKind, OperationState, Phase, StepState, reconstruct,
@@ -51,10 +51,7 @@ impl<'a> RunningOperation<'a> {
         let kind =
             if resumes_addition(operation, context) { OperationKind::UP } else { operation.kind };
         let mut title = kind.activity.to_owned();
-        if is_release_step
-            && let Some(observation) = &context.cluster.observation
-            && let Some(release) = describe_release(observation)
-        {
+        if is_release_step && let Some(release) = describe_release(context) {
             title = release;
         }
         Some(Self {
@@ -304,14 +301,18 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
 }
 
 /// Says which version a running release brings into service.
-pub fn describe_release(observation: &Observation) -> Option<String> {
+pub fn describe_release(context: &Context) -> Option<String> {
+    let observation = context.cluster.observation.as_deref()?;
     let (Some(release), Some(_)) = (&observation.release, &observation.releasing) else {
         return None;
     };
     let is_renewal = observation.renewal().is_some();
+    let is_stopping = reason_to_stop(context).is_some();
     let verb = match release.state {
         ReleaseState::Rejected if is_renewal => "Stopping the renewal of",
         ReleaseState::Rejected => "Rolling back to",
+        _ if is_stopping && is_renewal => "Stopping the renewal of",
+        _ if is_stopping => "Stopping the release of",
         _ if is_renewal => "Renewing",
         _ => "Releasing",
     };

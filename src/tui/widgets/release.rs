@@ -6,10 +6,12 @@ use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::model::cluster::{Observation, ReleaseKind, elapsed, format_duration};
+use crate::model::cluster::{
+    Observation, ReleaseFailure, ReleaseKind, Verdict, elapsed, format_duration,
+};
 use crate::model::release::{
-    Deployment, OutlineStep, ReplacedCount, Rollout, StepKind, StepStatus, outline,
-    outline_during_snapshot,
+    Deployment, NextStep, OutlineStep, ReplacedCount, Rollout, StepAction, StepKind, StepStatus,
+    outline, outline_during_snapshot,
 };
 use crate::tui::Theme;
 use crate::tui::view::Context;
@@ -103,8 +105,24 @@ fn step_span(step: &OutlineStep, theme: &Theme) -> Span<'static> {
     Span::styled(format!("{symbol} {}{count}  ", step.kind.label()), style)
 }
 
+/// Returns why the version on trial is about to be stopped. The tags only show that a moment later.
+pub fn reason_to_stop(context: &Context) -> Option<ReleaseFailure> {
+    let cluster = context.cluster;
+    let observation = cluster.observation.as_deref()?;
+    if !observation.is_trying_version() || observation.pause().is_some() {
+        return None;
+    }
+    match Rollout::running(observation, &cluster.spec, &cluster.policy)?.step() {
+        NextStep::Do(StepAction::Judge(Verdict::Fails(why))) => Some(why),
+        _ => None,
+    }
+}
+
 /// Returns how long the running release still takes: `about 6m left`.
 pub fn release_clock(context: &Context) -> Option<String> {
+    if reason_to_stop(context).is_some() {
+        return None;
+    }
     let cluster = context.cluster;
     let observation = cluster.observation.as_ref()?;
     let left = Rollout::running(observation, &cluster.spec, &cluster.policy)?.time_left()?;
@@ -142,6 +160,11 @@ pub fn is_rollback_advisable(context: &Context) -> bool {
 
     // Without the new droplets, even more requests would fail.
     if is_overload_to_blame(context) {
+        return false;
+    }
+    // If no machine is there to start the rollback, the key is still needed.
+    let is_attended = context.cluster.is_operating() || observation.is_attended();
+    if is_attended && reason_to_stop(context).is_some() {
         return false;
     }
 

@@ -101,7 +101,7 @@ fn a_fact_that_is_told_twice_is_found() {
         "12:00:01 │ ✓ Release started: trying web-v3",
         "· The release of web-v3 started"
     ));
-    assert!(repeats("12:00:00 │ ✗ web-v3 is rejected, and its …", "✗ web-v3 was rejected"));
+    assert!(repeats("12:00:00 │ ✗ web-v3 is rejected: 14.3% of …", "✗ web-v3 was rejected"));
     assert!(repeats("12:01:00 ✓ web001, web002 are healthy again", "✓ web002 was healthy again"));
     assert!(repeats("12:00:00 │ ✗ web002 went off", "✗ web002 went off"));
 

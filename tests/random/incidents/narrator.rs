@@ -47,7 +47,7 @@ async fn a_release_and_its_rejection_are_told_once_and_with_the_reason() {
     screen.expect("% (web-v3 was rejected)");
     for list in night.both_lists().await {
         assert!(list.contains("Release started: trying web-v3"), "{list}");
-        assert!(list.contains("web-v3 is rejected, and its rollback starts: "), "{list}");
+        assert!(list.contains("web-v3 is rejected: "), "{list}");
     }
 }
 

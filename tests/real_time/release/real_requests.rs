@@ -122,7 +122,7 @@ fn update_the_base_droplet(clones: u32, has_service: bool) {
 
     run(&fleet, &["detach", "base", "--yes"], 0, "no longer gets requests");
     install(Flaw::Errors);
-    run(&fleet, &["deploy", "--retire-base", "--yes"], 1, "is rejected, and its rollback starts");
+    run(&fleet, &["deploy", "--retire-base", "--yes"], 1, "Its rollback starts");
     assert!(!is_base_serving());
     let (answered, lost_to_canary) = proxy.responses();
     poll::until("further requests", || proxy.responses().0 > answered + 500.0);

@@ -9,7 +9,8 @@ use crate::model::release::{
     NextStep, ReleaseProgress, StepAction, StepKind, StepStatus, Waiting, command_to_retire_base,
 };
 use crate::tui::widgets::{
-    RunningOperation, format_minutes, is_attaching, release_clock, release_outline, release_steps,
+    RunningOperation, format_minutes, is_attaching, reason_to_stop, release_clock, release_outline,
+    release_steps,
 };
 use crate::util::amount::plural;
 
@@ -28,6 +29,10 @@ impl Comparison<'_> {
         // A repair and a renewal keep the version, so they have no old and new one to name.
         if self.record.kind == ReleaseKind::Repair {
             return (format!("{in_use} is in use"), theme.ok);
+        }
+        if reason_to_stop(&self.context).is_some() {
+            let what = if self.is_renewal() { "the renewal" } else { new };
+            return (format!("Stopping {what}"), theme.error);
         }
         if self.is_renewal() && self.release.state == ReleaseState::Rejected {
             return ("The renewal has stopped".to_owned(), theme.error);
@@ -56,6 +61,9 @@ impl Comparison<'_> {
     /// Says why the version was rejected, and what happens now or what serves.
     pub fn sentence(&self) -> Span<'static> {
         let context = &self.context;
+        if let Some(why) = reason_to_stop(context) {
+            return format!("{}.", context.sentence(&why.to_string())).into();
+        }
         let cluster = self.context.cluster;
         let progress = ReleaseProgress::new(self.observation, &cluster.spec, &cluster.policy);
         // After a renewal, or a release that is unchecked or has caveats, the text of the progress
