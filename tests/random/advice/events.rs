@@ -12,7 +12,7 @@ const WHO: &str = "(web[-a-z0-9]+(?:(?:, | and )web[-a-z0-9]+)*)";
 
 /// Each fact, with the ways in which a row states it. The title of an incident sums up its rows, and
 /// matches none of these.
-const FORMS: [(&str, &str); 22] = [
+const FORMS: [(&str, &str); 24] = [
     ("release", "Release started: trying WHO"),
     ("release", "The release of WHO started"),
     ("release", "WHO is being released"),
@@ -26,6 +26,8 @@ const FORMS: [(&str, &str); 22] = [
     ("power", "WHO (?:is|are) on again"),
     ("take-out", "WHO no longer gets requests"),
     ("take-out", "WHO was taken out of the load balancer"),
+    ("deletion", "Deleting WHO(?:$|  )"),
+    ("deletion", "WHO was deleted$"),
     ("recovery", "WHO (?:is|are) healthy again"),
     ("recovery", "WHO (?:was|were) healthy again"),
     ("errors", "[0-9.]+% of all (?:responses|requests) are"),
@@ -45,6 +47,10 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 static ROW: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new("([0-9]{2}:[0-9]{2}:[0-9]{2}) (?:│ )?[✓·!✗▲▼] ([^│┃\n]*)").unwrap()
 });
+
+/// The time that something has taken so far, which would make it a new fact every second.
+static PROGRESS: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\([0-9][0-9a-z ]* so far").unwrap());
 
 struct Statement<'a> {
     at: Time,
@@ -81,8 +87,11 @@ fn read_statements(screen: &str) -> Vec<Statement<'_>> {
     statements
 }
 
-/// Quotes two rows that state the same fact, if there are any.
+/// Quotes two rows that state the same fact, or one that only reports progress.
 pub fn find_repetition(screen: &str) -> Option<String> {
+    if let Some(row) = ROW.captures_iter(screen).find(|row| PROGRESS.is_match(&row[2])) {
+        return Some(format!("{:?} only reports progress", row[2].trim_end()));
+    }
     let statements = read_statements(screen);
     for (index, statement) in statements.iter().enumerate() {
         if let Some(other) = statements[..index].iter().find(|other| statement.repeats(other)) {
@@ -104,6 +113,8 @@ fn a_fact_that_is_told_twice_is_found() {
     assert!(repeats("12:00:00 │ ✗ web-v3 is rejected: 14.3% of …", "✗ web-v3 was rejected"));
     assert!(repeats("12:01:00 ✓ web001, web002 are healthy again", "✓ web002 was healthy again"));
     assert!(repeats("12:00:00 │ ✗ web002 went off", "✗ web002 went off"));
+    assert!(repeats("12:00:04 · web002 was deleted", "▼ Deleting web002  web002 was removed"));
+    assert!(repeats("12:00:04 · 2 droplets are being created (1s so far, usually 3s)", "✓ Done"));
 
     assert!(!repeats("12:00:00 │ ✓ web001 is healthy again", "✓ web002 was healthy again"));
     assert!(!repeats("12:20:00 │ ✓ web002 is healthy again", "✓ web002 was healthy again"));

@@ -11,7 +11,7 @@
 //! 5. A quantity that appears twice has one value, the counts match the rows, and no moment in which
 //!    requests failed is called healthy.
 //! 6. No two rows of the events state the same fact about the same droplet or release at the same
-//!    time (`events`).
+//!    time, and none only reports progress (`events`).
 //! 7. The advice for a dead clone buys no second substitute, and `L` is only advised if it can add a
 //!    droplet (`purchases`).
 //! 8. A confirmed change starts when its dialog said, unless something new happened in between.

@@ -108,6 +108,8 @@ impl Changes {
 
         let mut events = self.compare_droplets(observation, spec);
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
+        // The progress of a creation is no event, and would be new again after every operation.
+        findings.retain(|finding| !matches!(finding.kind, FindingKind::BeingCreated { .. }));
         if is_autoscaling && observation.is_arrival_due() {
             // This process is about to finish these clones, so the advice to repair them is needless.
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);

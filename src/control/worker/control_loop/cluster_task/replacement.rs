@@ -118,6 +118,8 @@ impl ClusterTask<'_> {
             let observation = driver.observation.as_deref();
             let result = replacement.describe(observation).to_string();
             match end {
+                // The event of its only operation says the same.
+                Ok(()) if replacement.only_deletes && replacement.is_removed() => {}
                 Ok(()) => tell(Level::Info, result),
                 Err(error) => {
                     let why = start_sentence(&error.describe(), observation);
