@@ -134,6 +134,22 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
 }
 
 #[test]
+fn history_says_where_it_begins_if_older_entries_were_dropped() {
+    let desk = Desk::new(Api::new(1, 0.25));
+    let at = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(14 * 24);
+    let line = format!(r#"{{"journal":1,"at":"{at}","cluster":"web","event":"note"}}"#);
+    fs::create_dir_all(desk.journal().parent().unwrap()).unwrap();
+    let note = format!("has dropped anything before {}", at.strftime("%F %TZ"));
+    let is_noted = |since| desk.ask(&["history", "--since", since]).2.contains(&note);
+
+    fs::write(desk.journal().with_extension("jsonl.3"), &line).unwrap();
+    assert!(!is_noted("30d"), "nothing has been dropped yet");
+
+    fs::write(desk.journal().with_extension("jsonl.4"), &line).unwrap();
+    assert_eq!(["30d", "7d"].map(is_noted), [true, false]);
+}
+
+#[test]
 fn history_includes_actions_on_deleted_droplets() {
     let desk = Desk::new(Api::new(1, 0.25));
     assert_eq!(desk.ask(&["up", "--yes"]).0, 0);

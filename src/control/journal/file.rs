@@ -26,6 +26,11 @@ pub fn all(path: &Path) -> impl Iterator<Item = PathBuf> {
     (1..=MAX_OLD_FILES).rev().map(|age| old(path, age)).chain([path.to_owned()])
 }
 
+/// Returns true once each rotation deletes the oldest file.
+pub fn is_full(path: &Path) -> bool {
+    old(path, MAX_OLD_FILES).exists()
+}
+
 fn old(path: &Path, age: usize) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(format!(".{age}"));

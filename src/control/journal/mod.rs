@@ -19,6 +19,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub use author::Author;
+pub(crate) use reader::is_full;
 pub use reader::{Contents, Tail, read};
 use record::OUTPUT_PHASE;
 pub use record::{Record, RecordKind};

@@ -37,6 +37,11 @@ pub fn read(folder: &Path) -> io::Result<Contents> {
     Ok(contents)
 }
 
+/// Returns true if the journal in this folder drops its oldest records to make room for new ones.
+pub(crate) fn is_full(folder: &Path) -> bool {
+    file::is_full(&file::path(folder))
+}
+
 /// Reads what is appended to a journal.
 #[derive(Debug)]
 pub struct Tail {

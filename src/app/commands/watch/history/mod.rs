@@ -92,7 +92,12 @@ pub async fn run(
     };
 
     let mut records = read_journal(&folder, console)?;
-    records.extend(read_service_journal(&folder, config, console));
+    let of_service = read_service_journal(&folder, config, console);
+    let complete_since = Option::max(
+        start_if_full(&folder, &records),
+        start_if_full(Path::new(SERVICE_FOLDER), &of_service),
+    );
+    records.extend(of_service);
     records.stable_sort_by_key(|record| record.at);
     let tail = Tail::new(&folder);
     records.retain(|record| is_of_cluster(record, cluster));
@@ -103,6 +108,14 @@ pub async fn run(
     };
 
     let start = period_start(args, config, console)?;
+    if let Some(complete_since) = complete_since
+        && start.map_or(args.limit.is_none(), |start| start < complete_since)
+    {
+        console.note(&format!(
+            "The history file is full, so it has dropped anything before {}",
+            rows::format_time(complete_since)
+        ));
+    }
     let mut identity = Identity::new(&cloud, &records, &folder, config);
     let mut recording = RecordedPeriod::default();
     let mut incidents = Vec::new();
@@ -305,6 +318,12 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
             Vec::new()
         }
     }
+}
+
+/// Returns the time of the oldest record of a journal that no longer keeps all of them.
+fn start_if_full(folder: &Path, records: &[Record]) -> Option<Timestamp> {
+    let oldest = records.first()?;
+    if journal::is_full(folder) { Some(oldest.at) } else { None }
 }
 
 fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
