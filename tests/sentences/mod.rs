@@ -1,5 +1,5 @@
 //! An example of every sentence about decisions, events and findings. Read the snapshot aloud when
-//! it changes.
+//! it changes. `program::sentences` in the library writes the one about operations, which is beside it.
 
 mod decisions;
 mod events;

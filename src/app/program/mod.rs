@@ -17,6 +17,8 @@ pub(crate) mod printable;
 mod printer;
 mod request_cache;
 pub mod screen;
+#[cfg(test)]
+mod sentences;
 pub mod session;
 pub mod settle;
 pub mod signals;

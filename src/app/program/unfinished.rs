@@ -1,7 +1,9 @@
 //! The operations that a stopped program leaves unfinished.
 
 use crate::control::scaling::{HOW_TO_CHECK, Kind, OperationState, Outcome, Phase};
-use crate::control::worker::{AppState, ClusterState, Command, EventKind, cluster_flag};
+use crate::control::worker::{
+    AppState, ClusterState, Command, EventKind, WaitingChange, cluster_flag,
+};
 use crate::model::cluster::{Member, PROTECT_TAG, short_list};
 use crate::util::advice::{add_flags, tag_droplet};
 
@@ -90,7 +92,9 @@ pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
     let (cluster, change) = match command {
         Command::Run { cluster, operation } => (cluster, operation.kind().name),
         Command::Resize { cluster, resize: Some(resize) } => (cluster, resize.change.kind().name),
-        Command::Replace { cluster, .. } => (cluster, "replacing a clone"),
+        Command::Replace { cluster, confirmed } => {
+            (cluster, WaitingChange::Replacement(*confirmed).kind().name)
+        }
         Command::PutBack { cluster, .. } => (cluster, "putting a clone back"),
         Command::Auto { cluster, on: true } => (cluster, "autoscaling"),
         _ => return None,

@@ -10,7 +10,7 @@ use crate::model::findings::{CauseKind, Level, LikelyCause};
 use crate::model::policy::Harm;
 use crate::tui::status::health::is_release_in_doubt;
 use crate::tui::view::Context;
-use crate::tui::widgets::is_rollback_advisable;
+use crate::tui::widgets::{is_rollback_advisable, is_rollback_imminent};
 
 /// Returns `None` if visitors are not known to suffer. What the row tells is taken out of `news`.
 pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
@@ -136,6 +136,9 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
 
     row.droplets.clone_from(&cause.suspects);
 
+    if cause.kind.is_of_release() && is_rollback_imminent(viewpoint.context) {
+        return;
+    }
     if cause.kind == CauseKind::Release && is_rollback_advisable(viewpoint.context) {
         row.add_right(rollback_key(viewpoint.context));
         return;

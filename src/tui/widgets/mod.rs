@@ -44,7 +44,7 @@ use ratatui::widgets::{
 };
 pub use release::{
     PendingRelease, format_minutes, has_just_ended, is_attaching, is_rollback_advisable,
-    reason_to_stop, release_clock, release_outline, release_steps,
+    is_rollback_imminent, reason_to_stop, release_clock, release_outline, release_steps,
 };
 pub use scroll::{PAGE_ROWS, scrolled};
 pub use selection::{RowSelection, highlight_row};

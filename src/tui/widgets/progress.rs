@@ -150,8 +150,11 @@ impl<'a> RunningOperation<'a> {
         if let Some(verb) = self.kind.verb()
             && !names.is_empty()
         {
-            let list = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
-            return verb.completed(&list, names.len());
+            let subject = match names[..] {
+                [name] => fit_name(name, MAX_NAME_WIDTH),
+                _ => plural(names.len(), "droplet"),
+            };
+            return verb.completed(&subject, names.len());
         }
         match &self.machine {
             Some(_) => "the operation of another machine".to_owned(),

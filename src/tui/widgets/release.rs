@@ -118,6 +118,14 @@ pub fn reason_to_stop(context: &Context) -> Option<ReleaseFailure> {
     }
 }
 
+/// Returns true if the version on trial is about to be stopped, and a machine is there to do that.
+pub fn is_rollback_imminent(context: &Context) -> bool {
+    let cluster = context.cluster;
+    let is_attended =
+        cluster.is_busy() || cluster.observation.as_deref().is_some_and(Observation::is_attended);
+    is_attended && reason_to_stop(context).is_some()
+}
+
 /// Returns how long the running release still takes: `about 6m left`.
 pub fn release_clock(context: &Context) -> Option<String> {
     if reason_to_stop(context).is_some() {
@@ -160,11 +168,6 @@ pub fn is_rollback_advisable(context: &Context) -> bool {
 
     // Without the new droplets, even more requests would fail.
     if is_overload_to_blame(context) {
-        return false;
-    }
-    // If no machine is there to start the rollback, the key is still needed.
-    let is_attended = context.cluster.is_operating() || observation.is_attended();
-    if is_attended && reason_to_stop(context).is_some() {
         return false;
     }
 

@@ -303,8 +303,9 @@ impl<'a> Terminal<'a> {
             Some("after") => return None,
             _ => return Some("the dialog does not say when it starts"),
         };
-        let is_late = start.at > promise.confirmed_at + limit;
-        if is_late && !other_locks.iter().any(is_news) { Some("it has waited") } else { None }
+        let deadline = promise.confirmed_at + limit;
+        let is_excused = other_locks.iter().any(|period| is_news(period) && period[0] <= deadline);
+        if start.at > deadline && !is_excused { Some("it has waited") } else { None }
     }
 
     fn find_fault(&self) -> Option<String> {
@@ -368,9 +369,9 @@ fn many_seeds_of_starts() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_dialog_that_misstates_the_start_is_found() {
-    let always_waits = play_day(0, |_| "Starts after the running operation".to_owned());
+    let always_waits = play_day(4, |_| "Starts after the running operation".to_owned());
     assert!(always_waits.unwrap().contains("it had nothing to wait for"));
 
-    let never_waits = play_day(2, |_| "Starts now".to_owned());
+    let never_waits = play_day(10, |_| "Starts now".to_owned());
     assert!(never_waits.unwrap().contains("it has waited"));
 }

@@ -5,18 +5,22 @@ use std::sync::Arc;
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
 use dropscale::control::scaling::{Change, Selection};
-use dropscale::control::worker::{ClusterSetup, Command, ConfirmedReplacement, Setup, start};
+use dropscale::control::worker::{
+    ClusterSetup, Command, ConfirmedReplacement, Handle, Setup, start,
+};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
 use dropscale::scaling::Deployment;
 use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use dropscale::worker::ReleaseError;
+use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use super::rollbacks::{NEW, calm};
 use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, assert_done, rush, send, state};
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
+use crate::scaling::bench::Bench;
 use crate::scaling::reboot::room::busy_cluster;
 
 #[tokio::test(start_paused = true)]
@@ -74,6 +78,17 @@ async fn a_waiting_replacement_is_asked_about_again_only_if_it_has_lost_the_room
     }
 }
 
+fn start_with_history(bench: &Bench) -> (Handle, Arc<JournalWriter>, TempDir) {
+    let folder = tempfile::tempdir().unwrap();
+    let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+    let cluster =
+        ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
+    let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+    setup.journal_writer = Some(Arc::clone(&writer));
+    let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+    (laptop, writer, folder)
+}
+
 /// Returns the kind, the droplet and the text of the only record that ends an operation.
 fn only_end(writer: &JournalWriter) -> [Option<String>; 3] {
     for _ in 0..600 {
@@ -92,13 +107,7 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
     for (is_withdrawn, why) in [(false, "dropscale exited"), (true, "it was withdrawn")] {
         let bench = rush(BY_ID).await;
         bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
-        let folder = tempfile::tempdir().unwrap();
-        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
-        let cluster =
-            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
-        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
-        setup.journal_writer = Some(Arc::clone(&writer));
-        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+        let (laptop, writer, _folder) = start_with_history(&bench);
 
         sleep(SECOND * 20).await;
         send(&laptop, Change::Detach(bench.suspect())).await;
@@ -120,13 +129,7 @@ async fn a_release_that_is_cancelled_during_its_snapshot_is_in_the_history() {
         [(false, "dropscale exited"), (true, "another change took its place")]
     {
         let bench = calm(&format!("{BY_ID}\nsnapshot.time = '10m'")).await;
-        let folder = tempfile::tempdir().unwrap();
-        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
-        let cluster =
-            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
-        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
-        setup.journal_writer = Some(Arc::clone(&writer));
-        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+        let (laptop, writer, _folder) = start_with_history(&bench);
         sleep(SECOND * 20).await;
 
         let existing = bench.request(NEW).await;
@@ -146,6 +149,40 @@ async fn a_release_that_is_cancelled_during_its_snapshot_is_in_the_history() {
         assert_eq!(kind.as_deref(), Some("deploy"));
         assert!(text.unwrap().ends_with(why));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_replacement_is_no_scale_up_in_the_history() {
+    let bench = calm(BY_ID).await;
+    bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+    let (laptop, writer, _folder) = start_with_history(&bench);
+    sleep(SECOND * 20).await;
+    let confirmed = ConfirmedReplacement::of(bench.suspect());
+    laptop.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+    sleep(SECOND).await;
+    laptop.stop(SECOND * 5).await;
+
+    let text = "Replacement cancelled before it started: dropscale exited";
+    assert_eq!(only_end(&writer), ["replacement", SUSPECT, text].map(|it| Some(it.to_owned())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_history_blames_no_earlier_operation_for_a_failed_snapshot() {
+    let bench = calm(BY_ID).await;
+    let (laptop, writer, _folder) = start_with_history(&bench);
+    sleep(SECOND * 20).await;
+    let mut fresh =
+        Deployment { is_fresh: true, snapshot: "next".to_owned(), ..bench.request(NEW).await };
+    fresh.release.other.image = 0;
+    bench.world.with(|world| world.inject(|_: &Call| ApiFault::Error(ApiError::missing_scope())));
+    send(&laptop, Change::Deploy(fresh)).await;
+    sleep(MINUTE).await;
+
+    let [_, _, text] = only_end(&writer);
+    assert_eq!(
+        text.unwrap(),
+        "Release cancelled before it started: its snapshot could not be taken"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -42,6 +42,7 @@ mod second_terminal;
 mod series;
 mod session;
 mod settings;
+mod start_time;
 mod tabs;
 mod typing;
 mod why;

@@ -217,7 +217,7 @@ fn quitting_says_what_was_not_started() {
     let mut screen = Screen::new(cluster(4).manual().scaling_up());
     let_wait(&mut screen, removal_of(1));
     screen.keys("q");
-    screen.expect("Removing web001 has not started");
+    screen.expect("This cancels the change that is waiting: remove web001.");
 }
 
 /// Reports that a change was not started in a cluster that has this many droplets by now.

@@ -202,3 +202,16 @@ pub fn by_kind<'a>(episodes: impl IntoIterator<Item = &'a Episode>) -> Vec<Vec<&
     }
     groups
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_of_names_ends_with_and() {
+        let all = ["web008", "a new web001", "a new web006", "web009"].map(str::to_owned);
+        let lists = [1, 2, 3, 4].map(|count| names(&all[..count]).text);
+        let three = "web008, a new web001 and a new web006";
+        assert_eq!(lists, ["web008", "web008 and a new web001", three, "4 droplets"]);
+    }
+}

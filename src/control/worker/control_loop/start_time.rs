@@ -185,7 +185,8 @@ impl ClusterState {
         if needed.is_empty() { None } else { Some(StartTime::AfterAddition(needed)) }
     }
 
-    fn is_busy(&self) -> bool {
+    /// Returns true while an operation needs the lock, here or on another machine.
+    pub(crate) fn is_busy(&self) -> bool {
         self.workload.current.is_some()
             || self.running_change().is_some()
             || self.is_locked_by_others()
@@ -253,5 +254,12 @@ impl ClusterState {
             _ if !unattached.is_empty() => StartTime::AfterJoining(unattached),
             _ => StartTime::BeforeAddition,
         }
+    }
+}
+
+#[cfg(test)]
+impl Workload {
+    pub(crate) fn with_check(check: Arc<OperationState>) -> Self {
+        Self { checks: vec![check], ..Self::default() }
     }
 }

@@ -291,16 +291,13 @@ pub(super) fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> {
     let observation = cluster.observation.as_deref();
     let mut sentences = Vec::new();
+    let halfway = |work: String| format!("dropscale is still {work}, and would stop halfway.");
     if let Some(operation) = cluster.running_change() {
         let next =
             if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
-        sentences.push(format!("{} stops halfway.{next}", capitalize(&operation.describe_work())));
-    }
-    if let Some(clone) = cluster.being_replaced.and_then(|id| observation?.droplet(id))
-        && cluster.running_change().is_none()
-    {
-        sentences
-            .push(format!("{} stops halfway.", capitalize(&Verb::REPLACE.ongoing(&clone.name))));
+        sentences.push(halfway(operation.describe_work()) + next);
+    } else if let Some(clone) = cluster.being_replaced.and_then(|id| observation?.droplet(id)) {
+        sentences.push(halfway(Verb::REPLACE.ongoing(&clone.name)));
     }
 
     if let Some(name) = cluster.awaited_snapshot() {
@@ -308,8 +305,8 @@ fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> 
     }
     for change in cluster.waiting_changes() {
         let (verb, object) = change.action(observation);
-        let action = capitalize(&verb.ongoing(&object));
-        sentences.push(format!("{action} has not started, and is cancelled."));
+        let name = verb.imperative(&object);
+        sentences.push(format!("This cancels the change that is waiting: {name}."));
     }
     sentences
 }

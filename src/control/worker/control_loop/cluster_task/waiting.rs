@@ -92,7 +92,8 @@ impl ClusterTask<'_> {
             }
             self.inbox.queue.start_due(lane, recovery)
         } else {
-            let name = self.name_change(&entry.change);
+            let (verb, object) = entry.change.action(self.state.observation.as_deref());
+            let name = capitalize(&verb.ongoing(&object));
             let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
             self.log(notice(Level::Warning, text));
             self.state.unconfirmed = Some(Arc::new(entry.change));
@@ -172,7 +173,8 @@ impl ClusterTask<'_> {
             // The caller has reported these, with their cause.
             (Cancellation::Unconfirmed | Cancellation::FailedSnapshot, _) => return,
             (Cancellation::Withdrawn, _) => {
-                notice(Level::Info, format!("{} was withdrawn", self.name_change(change)))
+                let (verb, object) = change.action(self.state.observation.as_deref());
+                notice(Level::Info, format!("A change was withdrawn: {}", verb.imperative(&object)))
             }
             (Cancellation::Crash, _) | (_, None) => EventKind::OperationDropped(change.kind()),
             (_, Some(deployment)) => {
@@ -183,11 +185,6 @@ impl ClusterTask<'_> {
             }
         };
         self.log(event);
-    }
-
-    fn name_change(&self, change: &WaitingChange) -> String {
-        let (verb, object) = change.action(self.state.observation.as_deref());
-        capitalize(&verb.ongoing(&object))
     }
 
     fn notice_taken_resize(&mut self) {

@@ -1,0 +1,258 @@
+//! What the dialogs say about the start of a change, beside a real control loop in virtual time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossterm::event::KeyCode;
+use dropscale::cloud::Clock;
+use dropscale::cluster::{Lock, Nonce};
+use dropscale::control::worker::{
+    AppState, ClusterState, Command, ConfirmedReplacement, Event, EventKind, Handle,
+};
+use dropscale::scaling::{Change, Phase};
+use dropscale::simulator::Flaw;
+use dropscale::tui::task::Task;
+use dropscale::tui::{Options, fixtures};
+use tokio::time::sleep;
+
+use super::Screen;
+use crate::release::driver::cluster;
+use crate::release::large::worker;
+use crate::scaling::bench::Bench;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Terminal {
+    handle: Handle,
+    screen: Screen,
+}
+
+impl Terminal {
+    async fn open(bench: &Bench) -> Self {
+        let handle = worker(bench, false);
+        sleep(SECOND * 5).await;
+        let options = Options { clock: Arc::new(bench.clock), ..fixtures::options() };
+        let published = AppState::clone(&handle.state.borrow());
+        Self { handle, screen: Screen::of_published(published, options, (120, 24)) }
+    }
+
+    fn cluster(&self) -> ClusterState {
+        self.handle.state.borrow().clusters[0].clone()
+    }
+
+    fn draw(&mut self) {
+        self.screen.app.show_state(Arc::clone(&self.handle.state.borrow()));
+        self.screen.draw();
+    }
+
+    /// Presses keys, and lets the control loop answer what the last one sends.
+    async fn keys(&mut self, keys: &str) {
+        for task in self.screen.keys(keys) {
+            if let Task::Send(command) = task {
+                self.handle.commands.send(command).await.unwrap();
+            }
+        }
+        sleep(SECOND).await;
+        self.draw();
+    }
+
+    /// Types a command, which opens its dialog.
+    fn ask_for(&mut self, command: &str) {
+        self.screen.keys(&format!(":{command}"));
+        self.screen.press(KeyCode::Enter);
+    }
+
+    async fn until(&mut self, is_reached: impl Fn(&ClusterState) -> bool) {
+        for _ in 0..900 {
+            if is_reached(&self.cluster()) {
+                return self.draw();
+            }
+            sleep(SECOND).await;
+        }
+        panic!("{:#?}", self.cluster().events.iter().map(Event::text).collect::<Vec<_>>());
+    }
+
+    async fn until_event(&mut self, text: &str) {
+        self.until(|cluster| cluster.events.iter().any(|event| event.text().contains(text))).await;
+    }
+}
+
+fn started(cluster: &ClusterState) -> Vec<&'static str> {
+    let mut keys = Vec::new();
+    for event in cluster.events.iter() {
+        if let EventKind::OperationStarted { kind, .. } = event.kind {
+            keys.push(kind.key);
+        }
+    }
+    keys
+}
+
+/// Returns a cluster whose lock another machine holds for another half minute.
+fn locked() -> Bench {
+    let bench = cluster(2, "");
+    let at = bench.clock.now() - Lock::LEASE + SECOND * 30;
+    bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_quitting() {
+    let mut bench = Bench::new("history = '20m'\ncluster.clones = 3");
+    Arc::make_mut(&mut bench.spec).timing.metrics_step = SECOND * 120;
+    bench.configure().max = 6;
+    let clone = bench.look().await.members[1].droplet.id;
+    bench.run(Change::Detach(clone)).await;
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("attach web001");
+    terminal.keys("y").await;
+    let phase = |cluster: &ClusterState| Some(cluster.running()?.current()?.phase);
+    terminal.until(|cluster| phase(cluster) == Some(Phase::Health)).await;
+    sleep(SECOND * 3).await;
+    terminal.draw();
+    assert!(terminal.cluster().is_operating());
+    assert_eq!(terminal.screen.keys("q"), [Task::Quit]);
+
+    terminal.screen.keys("u");
+    terminal.screen.expect("Starts    now");
+    terminal.screen.expect_absent("has not passed");
+    for (command, start) in [("down web002", "Starts    now"), ("reboot web002", "Starts now.")] {
+        terminal.screen.press(KeyCode::Esc);
+        terminal.ask_for(command);
+        terminal.screen.expect(start);
+        terminal.screen.expect("web001 has not passed its health check yet");
+    }
+    terminal.keys("y").await;
+    assert_eq!(started(&terminal.cluster()), ["attach", "reboot"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_addition_starts_before_a_later_reboot() {
+    let bench = locked();
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.keys("uy").await;
+    terminal.ask_for("reboot web001");
+    terminal.screen.expect("Starts after the change that is waiting: add 1 droplet.");
+    terminal.keys("y").await;
+    terminal.screen.expect("Next: add 1 droplet, then reboot web001");
+
+    terminal.until(|cluster| started(cluster).len() == 2).await;
+    assert_eq!(started(&terminal.cluster()), ["up", "reboot"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_addition_starts_after_an_earlier_reboot() {
+    let bench = locked();
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("reboot web001");
+    terminal.keys("y").await;
+    terminal.screen.keys("u");
+    terminal.screen.expect("after the change that is waiting: reboot web001");
+    terminal.keys("y").await;
+
+    terminal.until(|cluster| !started(cluster).is_empty()).await;
+    assert_eq!(started(&terminal.cluster()), ["reboot"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_names_the_addition_that_it_overtakes() {
+    let bench = locked();
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.keys("uy").await;
+    terminal.ask_for("detach web001");
+    terminal.screen.expect("This goes before the change that is waiting: add 1 droplet.");
+    terminal.keys("y").await;
+
+    terminal.until(|cluster| started(cluster).len() == 2).await;
+    assert_eq!(started(&terminal.cluster()), ["detach", "up"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_reboot_is_not_called_unfinished() {
+    let bench = cluster(2, "");
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("reboot web001");
+    terminal.keys("y").await;
+    terminal.until(|it| it.observation.as_ref().unwrap().unfinished().next().is_some()).await;
+
+    for (command, text) in [
+        ("up", "after web001 has been rebooted"),
+        ("replace web002", "after web001 has been rebooted"),
+        ("down web001", "An operation is still working on web001"),
+    ] {
+        terminal.ask_for(command);
+        terminal.screen.expect(text);
+        terminal.screen.expect_absent("unfinished");
+        terminal.screen.press(KeyCode::Esc);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_release_is_withdrawn_with_its_own_key() {
+    let bench = locked();
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("deploy built");
+    terminal.keys("y").await;
+    terminal.screen.expect("Next: release built  N shows or withdraws it");
+
+    terminal.keys("Nw").await;
+    terminal.screen.expect("A change was withdrawn: release built");
+    terminal.screen.expect_absent("Next:");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_names_the_one_that_it_supersedes() {
+    let bench = cluster(1, "");
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.screen.keys("Nnew snapshot");
+    terminal.screen.press(KeyCode::Enter);
+    terminal.screen.expect("Starts after the snapshot has been taken.");
+    terminal.keys("y").await;
+
+    terminal.ask_for("deploy built");
+    terminal.screen.expect("This cancels the change that is waiting: release web-");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_is_one_event() {
+    let bench = cluster(2, "");
+    let clone = bench.look().await.members[2].droplet.id;
+    bench.run(Change::Detach(clone)).await;
+    let mut terminal = Terminal::open(&bench).await;
+    let confirmed = ConfirmedReplacement {
+        droplet: clone,
+        may_remove_first: false,
+        may_end_protection: true,
+        only_deletes: true,
+    };
+    let delete = Command::Replace { cluster: 0, confirmed };
+    terminal.handle.commands.send(delete).await.unwrap();
+
+    terminal.until_event("web002 was removed").await;
+    sleep(SECOND * 30).await;
+    let events = terminal.cluster().events;
+    assert!(events.iter().all(|event| !event.text().contains("was deleted")), "{events:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_that_is_being_stopped_is_no_longer_tried_or_released() {
+    let bench = cluster(1, "");
+    bench.world.with(|world| world.add_built_image("broken", Flaw::Errors));
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("deploy broken");
+    terminal.keys("y").await;
+    terminal.screen.keys("R");
+    terminal.until_event("with broken is serving").await;
+
+    while !terminal.screen.text().contains("Stopping") {
+        terminal.screen.expect_absent("was rejected");
+        terminal.handle.state.changed().await.unwrap();
+        terminal.draw();
+    }
+    while !terminal.screen.text().contains("was rejected") {
+        for outdated in ["Releasing", "Trying", "rolls back", " left"] {
+            terminal.screen.expect_absent(outdated);
+        }
+        terminal.handle.state.changed().await.unwrap();
+        terminal.draw();
+    }
+}
