@@ -327,7 +327,7 @@ impl<'a> Terminal<'a> {
 /// Plays a day, and lets `falsify` change the text of each dialog before it is judged.
 fn play_day(seed: u64, falsify: fn(&str) -> String) -> Option<String> {
     let scene = SCENES[usize::try_from(seed).unwrap() % SCENES.len()];
-    let mut day = Day { seed, min: 2, max: 10, ..Day::new(5, 52.0, 22) };
+    let mut day = Day { seed, min: 2, max: 10, ..Day::new(5, 52.0, 24) };
     day.has_default_timing = true;
 
     let mut fault = Some("the day was too short".to_owned());
@@ -338,7 +338,8 @@ fn play_day(seed: u64, falsify: fn(&str) -> String) -> Option<String> {
         let mut terminal = Terminal::open(stage, scales_here);
         terminal.pass(MINUTE).await;
         Box::pin(terminal.play(scene, &colleague, rng)).await;
-        terminal.pass(MINUTE * 9).await;
+        // Two reboots can come before the last change.
+        terminal.pass(MINUTE * 13).await;
 
         assert!(!terminal.promises.is_empty(), "seed {seed}:\n{}", terminal.screen.text());
         for promise in &mut terminal.promises {
