@@ -2,6 +2,7 @@
 
 use crossterm::event::{KeyCode, KeyModifiers};
 use dropscale::cloud::RebootMethod;
+use dropscale::cluster::DropletStatus;
 use dropscale::control::scaling::Change;
 use dropscale::control::worker::Command;
 use dropscale::tui::fixtures::Fixture;
@@ -107,6 +108,19 @@ fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
         screen.expect(text);
         assert_eq!(screen.keys("y"), [run(change)]);
     }
+}
+
+#[test]
+fn a_take_out_starts_after_a_booted_clone_of_autoscaling_has_joined() {
+    let mut screen = Screen::new(Fixture::new(3).scaling_up());
+    screen.update_observation(|seen| {
+        let record = format!("dropscale-log:web:{}:3:4:cpu-81-60:here", seen.at.as_second());
+        let clone = &mut seen.members.last_mut().unwrap().droplet;
+        clone.tags.push(record);
+        clone.status = DropletStatus::Active;
+    });
+    screen.keys("jD");
+    screen.expect("Starts after web003 has joined, in about ");
 }
 
 #[test]
