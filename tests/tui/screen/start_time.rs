@@ -115,11 +115,16 @@ async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_
     terminal.screen.keys("u");
     terminal.screen.expect("Starts    now");
     terminal.screen.expect_absent("has not passed");
-    for (command, start) in [("down web002", "Starts    now"), ("reboot web002", "Starts now.")] {
+    for (command, start) in [
+        ("down web001", "Starts    now"),
+        ("down web002", "Starts    now"),
+        ("reboot web002", "Starts now."),
+    ] {
         terminal.screen.press(KeyCode::Esc);
         terminal.ask_for(command);
         terminal.screen.expect(start);
         terminal.screen.expect("web001 has not passed its health check yet");
+        terminal.screen.expect_absent("Another command");
     }
     terminal.keys("y").await;
     assert_eq!(started(&terminal.cluster()), ["attach", "reboot"]);

@@ -149,20 +149,16 @@ impl ClusterState {
             warnings.0.retain(|warning| !warning.is_of(WarningKind::Unfinished));
         }
         if !leaving.is_empty() {
-            warnings.extend(self.warn_of_unchecked(leaving));
+            warnings.extend(self.warn_of_unchecked());
         }
         warnings.texts()
     }
 
     /// Names the droplets that have just returned to service, and may not work.
-    fn warn_of_unchecked(&self, leaving: &[DropletId]) -> Option<String> {
+    fn warn_of_unchecked(&self) -> Option<String> {
         let is_return = |it: &&OperationState| matches!(it.kind.id(), Kind::Attach | Kind::PowerOn);
         let returns = self.checks().chain(self.running_change().filter(is_return));
-        let names: Vec<&str> = returns
-            .flat_map(|operation| &operation.clones)
-            .filter(|clone| clone.droplet.is_some_and(|id| !leaving.contains(&id)))
-            .filter_map(|clone| clone.name.as_deref())
-            .collect();
+        let names: Vec<&str> = returns.flat_map(OperationState::names).collect();
 
         let rest = match names.len() {
             0 => return None,

@@ -8,7 +8,9 @@ use ratatui::text::{Line, Span};
 use super::keep::Keep;
 use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::control::scaling::{
+    Change, OperationKind, OperationState, Plan, PlannedDroplets, Selection,
+};
 use crate::control::worker::{StartTime, WaitingChange};
 use crate::model::cluster::{
     Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
@@ -389,7 +391,10 @@ impl<'a> Text<'a> {
             }
             texts.extend(self.tight_load());
             for clone in plan.existing() {
-                if self.context.is_held(clone.droplet) {
+                let mut own_checks =
+                    self.context.cluster.checks().flat_map(OperationState::droplets);
+                if self.context.is_held(clone.droplet) && !own_checks.any(|id| id == clone.droplet)
+                {
                     texts.push(format!("another command is working on {}", clone.name));
                 }
             }
