@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::ClusterTask;
 use super::operations::mark_crashed;
-use crate::control::scaling::{OperationState, Reporter};
+use crate::control::scaling::{OperationState, Plan, Reporter};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::controller::ClusterController;
@@ -27,6 +27,8 @@ pub struct RunningReplacement {
     pub(super) news: mpsc::UnboundedReceiver<News>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
+    /// The clone that its scale-down removes, which is the new one if errors have risen with it.
+    leaving: DropletId,
 }
 
 impl RunningReplacement {
@@ -39,6 +41,8 @@ impl RunningReplacement {
 pub(super) enum News {
     Progress(OperationState),
     Message(Level, String),
+    /// The next step removes this clone.
+    Removal(DropletId),
 }
 
 impl ClusterTask<'_> {
@@ -69,7 +73,7 @@ impl ClusterTask<'_> {
         let reason = confirmed.verb().ongoing(&droplet.name);
         tokio::spawn(self.run_replacement(replacement, sender));
         self.inbox.replacement =
-            Some(RunningReplacement { droplet, reason, news, announced: None });
+            Some(RunningReplacement { droplet, reason, news, announced: None, leaving: id });
         self.publish_queue();
     }
 
@@ -112,8 +116,14 @@ impl ClusterTask<'_> {
             let report: Reporter =
                 Arc::new(move |state| drop(progress.send(News::Progress(state.clone()))));
 
+            let begin = |step: &Plan| {
+                if let Some(clone) = step.existing().first() {
+                    drop(sender.send(News::Removal(clone.droplet)));
+                }
+            };
+
             let mut driver = Driver::new(&mut controller, &say, report, shared.stopped.clone());
-            let end = driver.replace_clone(&mut replacement, &|_| {}).await;
+            let end = driver.replace_clone(&mut replacement, &begin).await;
 
             let observation = driver.observation.as_deref();
             let result = replacement.describe(observation).to_string();
@@ -142,11 +152,12 @@ impl ClusterTask<'_> {
 
                 if is_new {
                     let kind = operation.kind;
-                    let droplet = if kind.id().is_scale_down() { droplet } else { None };
+                    let droplet = kind.id().is_scale_down().then_some(running.leaving);
                     self.log(EventKind::OperationStarted { kind, droplet, reason });
                 }
                 self.show_step(operation);
             }
+            Some(News::Removal(clone)) => running.leaving = clone,
             Some(News::Message(level, text)) => {
                 self.log(EventKind::Finding { level, droplet, text });
             }
