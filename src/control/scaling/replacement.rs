@@ -232,6 +232,10 @@ impl ReplacementPlan {
                 hooks.push(", plus `clone.prepare`");
             }
         }
+        let has_responses = observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+        if self.order == ReplacementOrder::AddFirst && has_responses && !self.ends_protection {
+            usual += spec.timing.metrics_step;
+        }
         if !spec.clone.drain.is_empty() {
             hooks.push(", plus `clone.drain`");
         }
