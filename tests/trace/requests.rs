@@ -104,6 +104,16 @@ fn a_report_can_count_zero_requests() {
 }
 
 #[test]
+fn a_zero_casts_no_doubt_on_a_title_that_names_requests() {
+    for title in ["http_requests", "http_request_count", "Page views", "pageviews", "_value"] {
+        // Numbers name no series, so each path has three rows at one time, as in a log.
+        let titles = format!("time,port,path,status,{title}");
+        let text = seconds(&titles, |_| "@,80,/,200,0\n@,443,/,200,15\n@,8080,/,200,5".into());
+        assert_eq!(rates(&read(&text).unwrap()), [20.0; 120], "{title}");
+    }
+}
+
+#[test]
 fn a_unit_makes_numbers_at_irregular_times_rates() {
     let rows = [0, 30, 40, 95, 101, 160, 230, 241].map(|second| {
         let at = 1_772_445_600 + second;

@@ -11,7 +11,9 @@ use super::number::{is_number, parse_any};
 use super::options::{TraceError, TraceOptions};
 use super::table::{TraceRow, TraceTable};
 use super::time::{ClockFormat, is_time};
-use super::title::{Meaning, ends_with_any, is_general, mentions_any};
+use super::title::{
+    Meaning, ends_with_any, ends_with_requests, is_any_of, is_general, mentions_any,
+};
 use crate::io::logs::METHODS;
 
 const SECOND_MS: i64 = 1000;
@@ -148,9 +150,12 @@ fn is_zero(cell: &str) -> bool {
     cell.parse() == Ok(0.0)
 }
 
-/// Returns true for titles such as `RequestCount` and `rps`, which a zero does not put in doubt.
+/// Returns true for titles such as `http_requests`, `value` and `rps`, which a zero does not put in doubt.
 fn surely_counts_requests(title: &str) -> bool {
-    is_general(title) || matches!(Meaning::of(title), Meaning::Rate(_))
+    is_general(title)
+        || ends_with_requests(title)
+        || is_any_of(title, AMOUNTS)
+        || matches!(Meaning::of(title), Meaning::Rate(_))
 }
 
 fn hint_of(table: &TraceTable, column: usize) -> ColumnHint {

@@ -221,6 +221,11 @@ pub fn ends_with_any(title: &str, list: &str) -> bool {
     words(title).last().is_some_and(|word| is_in(word, list))
 }
 
+/// Returns true if a title is a single word of a list that is separated by spaces.
+pub fn is_any_of(title: &str, list: &str) -> bool {
+    matches!(&words(title)[..], [word] if is_in(word, list))
+}
+
 /// Returns true if one of the words is in a list that is separated by spaces.
 fn has_any(words: &[String], list: &str) -> bool {
     words.iter().any(|word| is_in(word, list))
@@ -242,6 +247,12 @@ fn is_calculated(words: &[String]) -> bool {
 /// Returns true for the title of all requests, next to titles of parts of them.
 pub fn is_general(title: &str) -> bool {
     !title.is_empty() && words(title).iter().all(|word| is_general_word(word))
+}
+
+/// Returns true if requests are what a title counts, as in `http_request_count` but not `RequestTokenCount`.
+pub fn ends_with_requests(title: &str) -> bool {
+    let noun = words(title).into_iter().rfind(|word| !is_in(word, "count total sum"));
+    noun.is_some_and(|noun| names_requests(&[noun]))
 }
 
 /// Returns true for the rate of all requests, such as `Requests/s`.
