@@ -259,6 +259,13 @@ proptest! {
 }
 
 #[test]
+fn a_summary_above_written_dates_has_no_dates_of_a_spreadsheet() {
+    let summary = "Total,45000,12\nValid,45000,13\n";
+    let table = "time,requests,\n2026-12-03 00:00,60,\n2026-12-03 00:01,120,\n";
+    assert_eq!(rates(&read(&format!("{summary}{table}")).unwrap()), [1.0, 2.0]);
+}
+
+#[test]
 fn the_dates_of_a_spreadsheet_are_read_beside_the_names_of_series() {
     let plain = read("Date,Requests\n46386.75,21600\n46387,43200\n").unwrap();
     assert_eq!(rates(&plain), [1.0, 2.0]);

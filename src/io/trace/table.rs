@@ -119,6 +119,16 @@ fn has_serial_day(cells: &StringRecord) -> bool {
         && !is_dated(cells)
 }
 
+/// Returns the index of the first row with data.
+fn find_data(rows: &[TraceRow]) -> Option<usize> {
+    // Above written dates, numbers that resemble a spreadsheet's dates belong to a summary.
+    let mut dated = rows.iter().filter(|row| is_dated(&row.cells) && is_data(&row.cells));
+    if dated.nth(1).is_some() {
+        return rows.iter().position(|row| is_data(&row.cells));
+    }
+    (0..rows.len()).find(|index| starts_with_data(&rows[*index..]))
+}
+
 /// Returns true if the first row has data. Beside text, a spreadsheet's date looks like any number, so
 /// the next row has to continue it.
 fn starts_with_data(rows: &[TraceRow]) -> bool {
@@ -193,8 +203,7 @@ impl<'a> TraceTable<'a> {
         if rows.is_empty() {
             return Err(TraceError::new("the file is empty"));
         }
-        let Some(first_data) = (0..rows.len()).find(|index| starts_with_data(&rows[*index..]))
-        else {
+        let Some(first_data) = find_data(rows) else {
             return Err(TraceError::new(
                 "there are no rows with a date and a number of requests. Write dates like \
                  2026-01-31 12:00",
