@@ -188,6 +188,8 @@ fn calendar(titles: &str, rows: i64, cells: impl Fn(i64) -> String) -> String {
 fn parts_of_the_time_and_flags_are_no_requests() {
     for (titles, cells) in [
         ("ds,y,hour,dayofweek,is_weekend", "%F %T,#,%-H,%w,?"),
+        ("ds;y;hour;year;promo", "%F %T;#;%-H,0;%Y,00;?,00"),
+        ("ds,y,hour,promo", "%F %T,#,%-H.00,?.00"),
         ("ds,a,b,y,c,d,e", "%s,%Y,%-m,#,%-d,%-j,%u"),
         ("ds,y,week,quarter,minute,promo", "%FT%T+09:00,#,%-V,!,%-M,?.0"),
     ] {

@@ -47,7 +47,7 @@ impl CalendarColumn {
         if is_missing(cell) || times.is_empty() {
             return true;
         }
-        let Ok(number) = cell.trim_end_matches(".0").parse::<i16>() else { return false };
+        let Some(number) = whole_number(cell) else { return false };
 
         self.may_be_flag &= matches!(number, 0 | 1);
         self.parts.retain(|part| times.iter().any(|at| part(*at) == number));
@@ -90,9 +90,17 @@ impl TraceTable<'_> {
             return None;
         }
 
-        let is_year = first.trim_end_matches(".0").len() == 4;
+        let is_year = whole_number(first).is_some_and(|number| number >= 1000);
         let changes = dated.any(|row| !is_missing(row.cell(column)) && row.cell(column) != first);
         let is_proven = changes || is_year || mentions_any(&self.title(column), CALENDAR_WORDS);
         is_proven.then_some(found)
+    }
+}
+
+/// Parses a whole number, which a spreadsheet may write as `7.0` or `7,00`. `7.000` can be thousands.
+fn whole_number(cell: &str) -> Option<i16> {
+    match cell.split_once(['.', ',']) {
+        Some((whole, "0" | "00")) => whole.parse().ok(),
+        _ => cell.parse().ok(),
     }
 }
