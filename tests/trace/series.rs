@@ -274,6 +274,7 @@ fn the_dates_of_a_spreadsheet_are_read_beside_the_names_of_series() {
     for text in [
         "Date,Site,Requests\n46386.75,shop,21600\n46387,shop,43200\n",
         "Site,Date,Requests\na,46386.75,600\nb,46386.75,21000\na,46387,200\nb,46387,43000\n,,64800\n",
+        "Date,Site,Requests\n46386.75,shop,21600\n  \n,,\n46387,shop,43200\n",
         "Requests,Site,Date\n21600,shop,46386.75\n43200,shop,46387\n",
         "Date;Site;Requests\n46386,75;shop;21600,0\n46387;shop;43200,0\n",
         "Report,50000,7\nDate\tSite\tRequests\n46386.75\tshop\t21600\n46387\tshop\t43200\n",

@@ -132,16 +132,19 @@ fn find_data(rows: &[TraceRow]) -> Option<usize> {
 /// Returns true if the first row has data. Beside text, a spreadsheet's date looks like any number, so
 /// the next row has to continue it.
 fn starts_with_data(rows: &[TraceRow]) -> bool {
-    match rows {
-        [first, ..] if is_data(&first.cells) => true,
-        [first, next, ..] if has_serial_day(&first.cells) && has_serial_day(&next.cells) => {
-            let cells = first.cells.iter().zip(&next.cells);
-            let mut steps =
-                cells.filter_map(|(day, next)| Some(serial_day(next)? - serial_day(day)?));
-            steps.any(|days| days.abs() <= 1.0)
-        }
-        _ => false,
+    let Some((first, rest)) = rows.split_first() else { return false };
+    if is_data(&first.cells) {
+        return true;
     }
+    if !has_serial_day(&first.cells) {
+        return false;
+    }
+
+    let is_filled = |row: &&TraceRow| row.cells.iter().any(|cell| !cell.is_empty());
+    let Some(next) = rest.iter().find(is_filled) else { return false };
+    let cells = first.cells.iter().zip(&next.cells);
+    let mut steps = cells.filter_map(|(day, next)| Some(serial_day(next)? - serial_day(day)?));
+    steps.any(|days| days.abs() <= 1.0)
 }
 
 fn has_time(row: &TraceRow) -> bool {
