@@ -180,6 +180,16 @@ async fn droplets_that_a_surge_outgrows_are_not_called_useless() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
+    let screens = play(DEFAULT_SEED, &[(3, "Ve")], 45).await;
+    let rejected: Vec<_> = screens.iter().filter(|it| it.contains("web-v3 is rejected")).collect();
+    assert!(!rejected.is_empty());
+    for screen in rejected {
+        assert!(screen.contains("% before. Its rollback starts"), "{screen}");
+    }
+}
+
 fn first_disagreement(screens: &[String]) -> Option<String> {
     screens.iter().find_map(|screen| Some(format!("{}:\n{screen}", find_disagreement(screen)?)))
 }

@@ -87,6 +87,13 @@ impl CachedRows {
     }
 }
 
+/// What one line of the list shows of its row.
+enum RowPart {
+    Whole,
+    First(Line<'static>),
+    Second(Line<'static>),
+}
+
 /// The minimum page height at which the timeline is shown.
 const MIN_HEIGHT: u16 = 15;
 const TALL: u16 = 32;
@@ -350,6 +357,38 @@ impl EventsPage {
         list
     }
 
+    /// Draws the visible part of the list, in which a row can take two lines.
+    fn draw_rows(&mut self, frame: &mut Frame, area: Rect, context: &Context, rows: &[EventRow]) {
+        let mut lines = Vec::with_capacity(rows.len());
+        for row in rows {
+            match row.wrapped_failure(context, area.width) {
+                Some([first, second]) => {
+                    lines.push((row, RowPart::First(first)));
+                    lines.push((row, RowPart::Second(second)));
+                }
+                None => lines.push((row, RowPart::Whole)),
+            }
+        }
+        let ids: Vec<u64> = lines.iter().map(|(row, _)| row.event.id).collect();
+
+        self.show_last_incident(context, &ids, area.height);
+        for (place, index) in self.selection.place(frame, area, context, &ids) {
+            let (row, part) = &lines[index];
+            // This also notes that the events of the row are in sight.
+            let whole = row.line(context, place.width);
+            let line = match part {
+                RowPart::First(first) if place.bottom() < area.bottom() => first,
+                RowPart::Second(second) => second,
+                // On the last line of the list, an ellipsis shows that a wrapped row goes on.
+                RowPart::Whole | RowPart::First(_) => &whole,
+            };
+            frame.render_widget(line, place);
+            if self.selection.id() == Some(row.event.id) {
+                frame.buffer_mut().set_style(place, context.theme().selected);
+            }
+        }
+    }
+
     /// The timeline may take a little more than half of the rows below the headline.
     fn max_timeline_height(page_height: u16, headline_height: u16) -> u16 {
         if page_height < MIN_HEIGHT { 0 } else { (page_height - headline_height) * 9 / 16 }
@@ -509,7 +548,6 @@ impl View for EventsPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let rows = self.rows(context);
-        let ids: Vec<u64> = rows.iter().map(|row| row.event.id).collect();
         let area = self.draw_around(frame, area, context);
 
         let filter = context.filter.trim();
@@ -527,13 +565,7 @@ impl View for EventsPage {
         let inner = block.inner(area);
         frame.render_widget(block, area);
 
-        self.show_last_incident(context, &ids, inner.height);
-        for (place, index) in self.selection.place(frame, inner, context, &ids) {
-            frame.render_widget(rows[index].line(context, place.width), place);
-            if self.selection.id() == Some(ids[index]) {
-                frame.buffer_mut().set_style(place, theme.selected);
-            }
-        }
+        self.draw_rows(frame, inner, context, &rows);
         if rows.is_empty() && !context.is_loading_past() {
             let text = if filter.is_empty() { NO_EVENTS } else { "No event matches the filter" };
             draw_placeholder(frame, inner, theme, text);

@@ -16,7 +16,7 @@ use crate::model::cluster::{DropletId, ScalingRecord};
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
-use crate::tui::widgets::shorten;
+use crate::tui::widgets::{shorten, wrap};
 use crate::util::sort::Sort;
 use crate::util::text::clean;
 
@@ -119,6 +119,38 @@ impl EventRow {
         line.spans.extend(text.spans);
         line.spans.extend(context.highlight(Span::styled(suffix, theme.label)).spans);
         line
+    }
+
+    /// Returns two lines for a failed operation that does not fit in one, because its reason comes last.
+    pub fn wrapped_failure(&self, context: &Context, width: u16) -> Option<[Line<'static>; 2]> {
+        let end = self.end.as_ref().unwrap_or(&self.event);
+        let has_failed =
+            matches!(end.kind, EventKind::OperationEnded { outcome: Outcome::Failed(_), .. });
+        if !has_failed || self.event.count > 1 {
+            return None;
+        }
+
+        let theme = context.theme();
+        let mut first = self.prefix(end, context);
+        let free_width = usize::from(width).saturating_sub(first.width());
+        let mut text = context.highlight(context.complete(&clean(&end.text())));
+        // `wrap` would take the first span for a label, and indent the rest by its width.
+        text.spans.insert(0, Span::raw(""));
+        let wrapped = wrap(&text, u16::try_from(free_width).ok()?);
+        let [start, rest @ ..] = &wrapped[..] else { return None };
+        if rest.is_empty() {
+            return None;
+        }
+
+        let mut second = Line::from(" ".repeat(first.spans.first()?.width()));
+        if matches!(self.place, Place::Within(_)) {
+            second.push_span(Span::styled("│ ", theme.border));
+        }
+        second.push_span(" ".repeat(first.width().saturating_sub(second.width())));
+        let rest: Line = rest.iter().flat_map(|line| line.spans.clone()).collect();
+        second.spans.extend(shorten(rest, free_width, theme).spans);
+        first.spans.extend(start.spans.clone());
+        Some([first, second])
     }
 
     /// Returns what stands before the text: the time and the symbol.
