@@ -91,6 +91,9 @@ impl<'a> Context<'a> {
             Some(WaitingChange::Replacement(confirmed)) => Some(confirmed.droplet),
             None => None,
         };
+        if self.cluster.current_target() == Some(id) {
+            return true;
+        }
         let has_droplet = |it: RunningOperation| it.state.droplets().any(|other| other == id);
         if awaited == Some(id) || RunningOperation::find(self).is_some_and(has_droplet) {
             return true;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::VirtualDemo;
+use dropscale::control::worker::AppState;
 use dropscale::simulator::Scenario;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
@@ -188,6 +189,36 @@ async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
     for screen in rejected {
         assert!(screen.contains("% before. Its rollback starts"), "{screen}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_that_has_started_is_no_longer_invited() {
+    let VirtualDemo { mut worker, options } =
+        start(DEFAULT_SEED, fixtures::now(), fixtures::options()).await;
+    let state = (**worker.state.borrow()).clone();
+    let mut screen = Screen::of_published(state, options, (120, 36));
+    for (pause_s, keys) in [(3, "F"), (12, "wDy")] {
+        for _ in 0..pause_s {
+            tokio::time::sleep(SECOND).await;
+            screen.app.show_state(Arc::clone(&worker.state.borrow()));
+            screen.draw();
+        }
+        for task in screen.keys(keys) {
+            if let Task::Send(command) = task {
+                worker.commands.send(command).await.unwrap();
+            }
+        }
+    }
+
+    let is_taking_out = |state: &Arc<AppState>| {
+        state.clusters[0].running().is_some_and(|it| it.kind.key == "detach")
+    };
+    let started = tokio::time::timeout(SECOND * 60, worker.state.wait_for(is_taking_out)).await;
+    screen.app.show_state(Arc::clone(&started.unwrap().unwrap()));
+    screen.draw();
+    screen.expect("Taking a droplet out");
+    screen.expect_absent("Press D");
+    screen.expect_absent("D takes it out");
 }
 
 fn first_disagreement(screens: &[String]) -> Option<String> {

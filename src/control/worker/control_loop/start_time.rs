@@ -132,6 +132,12 @@ impl ClusterState {
         self.running().filter(|running| self.checks().all(|check| check.nonce != running.nonce))
     }
 
+    /// Returns the droplet of the operation that the loop has started. The operation itself only
+    /// names it once it has locked the cluster.
+    pub(crate) fn current_target(&self) -> Option<DropletId> {
+        self.workload.current.as_ref()?.change.droplet()
+    }
+
     /// Returns the operations of this process that only wait for a health result.
     pub(crate) fn checks(&self) -> impl Iterator<Item = &OperationState> {
         self.workload.checks.iter().map(Arc::as_ref)
