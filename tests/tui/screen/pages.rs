@@ -106,6 +106,11 @@ fn the_release_page_compares_both_versions() {
     ] {
         screen.expect(text);
     }
+    screen.expect("  load ");
+    screen.resize(80, 24);
+    screen.expect("  memory ");
+    screen.expect_absent("  load ");
+
     screen.keys("t");
     screen.expect("Roll back to web-2025-11?");
     let undo = Deployment::undo(screen.state.clusters[0].observation.as_ref().unwrap()).unwrap();

@@ -158,18 +158,23 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns a row for each version, while clones of both serve.
-    fn versions(&self) -> Option<EvidencePanel> {
+    fn versions(&self, width: u16) -> Option<EvidencePanel> {
         let theme = self.context.theme();
         let lines = vec![
-            self.version_row(&self.old, theme.text)?,
-            self.version_row(&self.new, theme.capacity)?,
+            self.version_row(&self.old, theme.text, width)?,
+            self.version_row(&self.new, theme.capacity, width)?,
         ];
         // The counts include the base droplet, but the means do not.
         let note = "means of the clones".to_owned();
         Some(EvidencePanel { title: "Versions".to_owned(), note, lines })
     }
 
-    fn version_row(&self, version: &VersionState, style: Style) -> Option<Line<'static>> {
+    fn version_row(
+        &self,
+        version: &VersionState,
+        style: Style,
+        width: u16,
+    ) -> Option<Line<'static>> {
         let clones: Vec<&Member> =
             version.clones.iter().copied().filter(|clone| clone.serves()).collect();
         if clones.is_empty() {
@@ -189,8 +194,13 @@ impl<'a> Comparison<'a> {
         {
             let mean =
                 value::mean(&clones, metric).map_or(UNKNOWN.to_owned(), |mean| metric.format(mean));
-            line.push_span(Span::styled(format!("  {label} "), self.context.theme().label));
-            line.push_span(format!("{mean:>4}"));
+            let label = Span::styled(format!("  {label} "), self.context.theme().label);
+            let mean = Span::raw(format!("{mean:>4}"));
+            // A figure that is cut off would read as another one.
+            if line.width() + label.width() + mean.width() > width.into() {
+                break;
+            }
+            line.spans.extend([label, mean]);
         }
         Some(line)
     }
@@ -254,10 +264,11 @@ impl<'a> Comparison<'a> {
         if let Some(logs) = self.final_logs((page.height / 4).min(MAX_LOG_LINES)) {
             return Some(logs);
         }
-        if let Some(failure) = self.failed_step(indented(page).width.saturating_sub(2)) {
+        let width = indented(page).width.saturating_sub(2);
+        if let Some(failure) = self.failed_step(width) {
             return Some(failure);
         }
-        self.versions()
+        self.versions(width)
     }
 
     fn headline(&self) -> [Line<'static>; 2] {
