@@ -71,7 +71,7 @@ pub fn describe_displaced(change: &WaitingChange, context: &Context) -> Vec<Stri
     }
     for earlier in &displaced.overtaken {
         let name = name_change(earlier, context);
-        sentences.push(format!("This goes before the change that is waiting: {name}."));
+        sentences.push(format!("This starts before the change that is waiting: {name}."));
     }
     sentences
 }

@@ -279,10 +279,10 @@ impl<'a> Terminal<'a> {
             && earlier_start.at > promise.confirmed_at
         {
             let has_overtaken = start.at < earlier_start.at;
-            if has_overtaken && !promise.dialog.contains("oes before") {
+            if has_overtaken && !promise.dialog.contains("This starts before") {
                 return Some("it has silently overtaken a change");
             }
-            if !has_overtaken && promise.dialog.contains("oes before") {
+            if !has_overtaken && promise.dialog.contains("This starts before") {
                 return Some("it has not gone before the change that it named");
             }
         }

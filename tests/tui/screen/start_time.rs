@@ -164,7 +164,7 @@ async fn a_take_out_names_the_addition_that_it_overtakes() {
     let mut terminal = Terminal::open(&bench).await;
     terminal.keys("uy").await;
     terminal.ask_for("detach web001");
-    terminal.screen.expect("This goes before the change that is waiting: add 1 droplet.");
+    terminal.screen.expect("This starts before the change that is waiting: add 1 droplet.");
     terminal.keys("y").await;
 
     terminal.until(|cluster| started(cluster).len() == 2).await;
