@@ -256,9 +256,10 @@ impl Checker<'_> {
             return self.was_rejected(&version);
         }
         if let Some([kind, count]) =
-            self.read(text, "An? ([-a-z ]+) failed(?: NUMBER times in TIME)?")
+            self.read(text, "(?:An? )?([A-Z]?[-a-z ]+) failed(?: NUMBER times in TIME)?")
         {
-            return self.failed_operations(&kind).len() >= count.parse().unwrap_or(1);
+            return self.failed_operations(&kind.to_lowercase()).len()
+                >= count.parse().unwrap_or(1);
         }
         false
     }
@@ -606,7 +607,8 @@ impl Checker<'_> {
                 name == version && self.is_in_order(lead, [at - 60, latest])
             });
         }
-        if let Some([kind, count]) = self.read(text, "an? ([-a-z ]+) failed(?: NUMBER times)?") {
+        if let Some([kind, count]) = self.read(text, "(?:an? )?([-a-z ]+) failed(?: NUMBER times)?")
+        {
             let times = self.failed_operations(&kind);
             return times.iter().filter(|at| self.is_in_order(lead, [**at; 2])).count()
                 >= count.parse().unwrap_or(1);
