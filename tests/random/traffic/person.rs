@@ -92,13 +92,13 @@ fn a_droplet_that_still_fails_when_it_is_put_back_is_named_again_and_costs_no_go
         let mut controller = stage.controller();
         let members = controller.evaluate().await.unwrap().observation.members.clone();
         let id = members.iter().find(|it| it.droplet.name == "web001").unwrap().droplet.id;
-        for change in [Change::Detach(id), Change::Attach(id)] {
-            let state = Box::pin(controller.request(change)).await.unwrap();
-            assert!(state.outcome.as_ref().unwrap().is_done(), "{state:?}");
-            sleep_until(started_at + MINUTE * PUT_BACK_AT).await;
-        }
+        let detached = Box::pin(controller.request(Change::Detach(id))).await.unwrap();
+        assert!(detached.outcome.as_ref().unwrap().is_done(), "{detached:?}");
+        sleep_until(started_at + MINUTE * PUT_BACK_AT).await;
+        let attached = Box::pin(controller.request(Change::Attach(id))).await.unwrap();
+        assert!(attached.outcome.unwrap().text().starts_with("server errors rose"));
 
-        sleep(MINUTE * 10).await;
+        sleep_until(started_at + MINUTE * (PUT_BACK_AT + 12)).await;
         let cause = CommandOutputs::cause_in(&state.borrow()).map(str::to_owned);
         assert_eq!(cause.as_deref(), Some("web001 may be failing"));
         std::future::pending::<()>().await;
