@@ -57,6 +57,7 @@ fn is_base_tag(tag: &str) -> bool {
         || Marker::parse("web", tag).is_some()
         || Backoff::parse("web", tag).is_some()
         || tag.starts_with("dropscale-failed:web:")
+        || tag.starts_with("dropscale-series:web:")
 }
 
 /// All droplets of the account.
