@@ -3,7 +3,7 @@
 use super::App;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::worker::Command;
-use crate::model::cluster::{DropletId, Role};
+use crate::model::cluster::{DropletId, Role, Urgency};
 
 use crate::tui::command::open_ssh;
 use crate::tui::headline::{self, Named, Viewpoint};
@@ -205,15 +205,14 @@ impl App {
     }
 }
 
-/// Returns true for a key whose change would need the place of the one that is waiting. A rollback
-/// takes that place, unless it is the one that waits.
+/// Returns true for a key whose change would need the place of the one that is waiting.
 fn shows_waiting_change(action: KeyAction, context: &Context) -> bool {
-    let Some(waiting) = &context.cluster.waiting else { return false };
-    match action {
-        KeyAction::Operate(_) | KeyAction::Replace | KeyAction::NewRelease => true,
-        KeyAction::RollBack => waiting.operation().is_some_and(|it| it.change.is_rollback()),
-        _ => false,
-    }
+    let urgency = match action {
+        KeyAction::Operate(_) | KeyAction::Replace | KeyAction::NewRelease => Urgency::Next,
+        KeyAction::RollBack => Urgency::Rollback,
+        _ => return false,
+    };
+    context.cluster.is_place_taken_for(urgency)
 }
 
 /// Answers a digit that names no cluster. In many programs, it would open a tab.

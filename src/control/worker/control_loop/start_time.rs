@@ -110,6 +110,13 @@ impl ClusterState {
         displaced
     }
 
+    /// Returns true if a change of this urgency would need the place of the one that is waiting. A
+    /// rollback takes that place, unless it is the one that waits.
+    pub(crate) fn is_place_taken_for(&self, urgency: Urgency) -> bool {
+        let Some(waiting) = &self.waiting else { return false };
+        urgency < Urgency::Rollback || waiting.urgency() == Urgency::Rollback
+    }
+
     /// Returns the confirmed changes that wait for anything but a snapshot, the next one first.
     pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
         let queue = &self.workload.queue;
