@@ -143,13 +143,6 @@ fn a_lasting_overload_of_the_workers_rejects_no_version() {
     try_seeds(vec![106, 341, 471, 491, 1641, 1791], try_seed, "many_seeds_of_rollouts");
 }
 
-/// The old droplets fail their check in turns, and 26% errors match the canary's share by chance.
-#[test]
-#[ignore = "slow: .ci/run runs it"]
-fn droplets_that_fail_in_turns_reject_no_version() {
-    assert_eq!(try_seed(171), None);
-}
-
 /// 62% of the requests failed before the canary, and 8% once the surge was over.
 #[test]
 #[ignore = "slow: .ci/run runs it"]

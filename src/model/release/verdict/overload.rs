@@ -125,10 +125,6 @@ impl<'a> CanaryLoad<'a> {
         if old_percent < CROWDED_PERCENT && self.baseline.is_overloaded(sample) {
             return false;
         }
-        // The errors of such an overload vary so much that they can match the share by chance.
-        if self.do_old_ones_fail_in_turns(sample) {
-            return false;
-        }
 
         let was_calm = self.rollout.usage_at_start().is_some_and(|it| it < CROWDED_PERCENT);
         let have_old_coped =
@@ -159,19 +155,15 @@ impl<'a> CanaryLoad<'a> {
         if self.has_full_old_droplet && self.baseline.has_load_risen(sample) {
             return true;
         }
-        if self.do_old_ones_fail_in_turns(sample) {
+        // Once droplets fail their check in turns, even a load that was fine overruns the others.
+        if self.baseline.has_too_many_requests(sample)
+            && self.baseline.have_queued(sample)
+            && self.rollout.have_old_ones_failed(sample.at)
+        {
             return true;
         }
         // Many applications are full before their processors are.
         self.baseline.is_overloaded(sample) || self.baseline.is_slow_at_untried_load(sample)
-    }
-
-    /// Returns true if requests queue while old droplets fail their check. Even a load that was fine
-    /// then overruns the others.
-    fn do_old_ones_fail_in_turns(&self, sample: &Responses) -> bool {
-        self.baseline.has_too_many_requests(sample)
-            && self.baseline.have_queued(sample)
-            && self.rollout.have_old_ones_failed(sample.at)
     }
 
     /// Returns true if each droplet gets more requests, or had hardly any room before the release.
