@@ -294,7 +294,7 @@ impl Queue {
             return self.due(Lane::Change).map(|entry| &entry.change);
         }
         if self.get(Lane::Change) == Some(change) {
-            return self.addition().filter(|_| self.is_addition_first);
+            return if self.is_addition_first { self.addition() } else { None };
         }
         self.addition_ahead_of(change)
     }
