@@ -108,7 +108,7 @@ fn is_dated(cells: &StringRecord) -> bool {
     cells.iter().any(is_time)
 }
 
-/// Returns true for a row with several numbers, of which one can be a spreadsheet's date.
+/// Returns true for a row with several numbers, if one of them could be a spreadsheet's date.
 fn has_serial_day(cells: &StringRecord) -> bool {
     // With the wrong separator, decimal commas split a row into numbers too.
     let is_split = !cells.iter().any(|cell| cell.contains([';', '\t', '|']));

@@ -74,7 +74,7 @@ impl ResponseSamples<'_> {
     }
 
     /// Returns true if the errors have fallen by half a droplet's share, or by half of their rise. A
-    /// droplet is then warming up, or the command is ending an outage that had only just begun.
+    /// droplet is then warming up, or the command is ending an outage that had only just started.
     fn is_falling(&self, newest: &Responses, earlier: &[Responses]) -> bool {
         let peak = recent_peak(earlier, Responses::error_share);
         let half_a_droplet = 0.5 / self.droplets.max(1) as f64;

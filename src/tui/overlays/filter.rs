@@ -13,7 +13,7 @@ use crate::model::findings::Level;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::util::text::group_digits;
 
-/// The most characters in a text field. Nobody types more, but a clipboard can hold a whole log.
+/// The longest text in a field. It is enough for typing, and keeps a pasted log from freezing the screen.
 const MAX_FIELD_CHARS: usize = 1000;
 
 /// The text field in the last row.

@@ -46,7 +46,7 @@ static OUTCOME: LazyLock<Regex> =
 
 #[derive(Debug, Clone, Copy)]
 enum Scene {
-    /// The person puts a clone back, and goes on while its health check is awaited.
+    /// The person puts a clone back, and confirms another change before its health check passes.
     Round,
     /// The person confirms two changes while the second machine reboots a clone.
     Colleague,

@@ -80,7 +80,7 @@ fn check_stop(shift: &Shift, outcome: &Outcome) -> Option<&'static str> {
     let (earlier, last) = (&outcome.ticks[start], &outcome.ticks[end]);
 
     if last.failed_requests <= earlier.failed_requests {
-        return Some("the series reports errors that nobody had");
+        return Some("the series reports errors, but no request has failed");
     }
     if outcome.patched.iter().any(|id| !last.serving.contains(id)) {
         return Some("a patched droplet was left outside the load balancer");

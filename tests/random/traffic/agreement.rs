@@ -218,8 +218,8 @@ fn all_outputs_of_a_control_loop_name_the_cause_that_it_has_kept() {
     assert_eq!(moments.iter().find_map(contradiction), None);
 }
 
-/// The first two have so many droplets that their visits need more requests than one token has. The
-/// traffic of the last one is beyond its estimated capacity.
+/// The first two days have large clusters, whose visits exceed the request limit of one token. The
+/// traffic of the last day is beyond its estimated capacity.
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_outputs_agree_in_a_large_cluster_and_beyond_its_capacity() {
