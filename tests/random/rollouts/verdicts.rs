@@ -10,6 +10,11 @@ use crate::sample::sample;
 
 const TOO_BUSY: &str = "too busy for a comparison";
 
+const HANGING: &str = "kind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'";
+
+/// The snapshot of a shift's first release, which is named after the second in which it starts.
+const FIRST_VERSION: &str = "v150";
+
 /// Two droplets at 45%, whose traffic takes all three to this CPU usage once the canary serves.
 fn surging(task: Task, cpu_percent: f64, minutes: u32) -> Shift {
     let surge = Surge { successors: 1, cpu_percent, minutes };
@@ -120,6 +125,23 @@ fn a_version_that_hangs_does_not_hide_in_a_real_overload() {
     assert!(outcome.says("was withdrawn"), "{outcome}");
 }
 
+/// Slow errors, more requests and an old clone that fails its check look like droplets that fail in
+/// turns. The version starts to hang during its canary, or during the next batch.
+#[test]
+fn an_old_clone_that_fails_its_check_hides_no_version_that_hangs() {
+    let cases = [(13, Kind::Flapping), (13, Kind::Crash), (10, Kind::Flapping), (10, Kind::Crash)];
+    for (minute, trouble) in sample(4, cases) {
+        let since = format!("from = '{minute}m'");
+        let mut shift = Shift::new(5, 50.0, 9, Task::Release);
+        shift.ramps.push(Ramp { at_minute: 5, minutes: 0, add: shift.rate() * 0.3 });
+        shift.troubles.push(format!("{HANGING}\nsnapshot = '{FIRST_VERSION}'\n{since}"));
+        shift.troubles.push(format!("{}\ndroplet = 'web004'\n{since}", trouble.settings()));
+
+        let outcome = run(&shift);
+        assert!(is_rejected(&outcome) && outcome.says("was rejected"), "{outcome}");
+    }
+}
+
 #[test]
 fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
     let outcome = passes(&Shift::new(5, 45.0, 8, Task::CostlyRelease));
@@ -128,10 +150,10 @@ fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
 
 #[test]
 fn a_fix_is_released_while_the_old_version_hangs_or_fills_its_droplets() {
-    let cases = ["'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'", "'slow'\nfactor = 4.0"];
+    let cases = [HANGING, "kind = 'slow'\nfactor = 4.0"];
     for flaw in sample(2, cases) {
         let mut shift = Shift::new(4, 35.0, 8, Task::Release);
-        shift.troubles.push(format!("snapshot = 'web-snapshot'\nkind = {flaw}"));
+        shift.troubles.push(format!("snapshot = 'web-snapshot'\n{flaw}"));
         let outcome = run(&shift);
         assert!(outcome.attempts[0].result == Some(Ok(())), "{outcome}");
     }
