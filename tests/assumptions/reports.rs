@@ -1,7 +1,9 @@
 //! The delays and the form of health that the random runs draw.
 
 use fastrand::Rng;
+use jiff::Timestamp;
 
+const STEP_S: u32 = 120;
 const USUAL_LAG_S: u32 = 45;
 /// Earlier seeds keep our own guesses, because tests and the score name them.
 pub const FIRST_SEED: u64 = 4000;
@@ -27,6 +29,14 @@ impl Reports {
 
     pub fn longest_extra_lag_s(self) -> u32 {
         self.extra_lags_s.into_iter().max().unwrap()
+    }
+
+    /// Returns true if a sample has arrived since a control loop last read the metrics, which it does
+    /// in the middle of each step. A command that starts now would have newer data than the loop.
+    pub fn is_sample_ahead_of_loop(self, now: Timestamp) -> bool {
+        let since_read = |second: i64| (second - i64::from(STEP_S / 2)).rem_euclid(STEP_S.into());
+        let arrivals = self.extra_lags_s.map(|extra| since_read((USUAL_LAG_S + extra).into()));
+        arrivals.into_iter().any(|arrival| arrival <= since_read(now.as_second()))
     }
 
     pub fn droplet_lag_s(self) -> u32 {

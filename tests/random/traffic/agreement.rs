@@ -91,6 +91,10 @@ fn find_contradiction(
     let down_overloads = warnings_of_down.iter().any(|(name, text)| {
         dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
     });
+    // The dialog describes the cluster afterwards, but `down` only warns of what it takes away.
+    let mut serving = moment.0.clusters[0].observation.as_ref().unwrap().serving();
+    let takes_capacity =
+        serving.any(|member| dialog.contains(&format!("Deletes   {}", member.droplet.name)));
     let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");
 
     let cause = CommandOutputs::cause_in(&moment.0).unwrap_or_default();
@@ -117,7 +121,7 @@ fn find_contradiction(
         ("room during harm", !(has_harm && status.contains("Room for"))),
         ("capacity", !has_chart || capacity_in(&overview) == capacity_in(&status)),
         ("capacity in JSON", does_json_agree),
-        ("removal", !has_plan || down_overloads == dialog_overloads),
+        ("removal", !has_plan || down_overloads == (takes_capacity && dialog_overloads)),
     ];
     let (name, _) = checks.into_iter().find(|(_, holds)| !holds)?;
     Some(format!("{name}\n{overview}\n{dialog}\n{status}\n{doctor}"))
@@ -224,6 +228,24 @@ fn all_outputs_of_a_control_loop_name_the_cause_that_it_has_kept() {
 #[ignore = "slow: .ci/run runs it"]
 fn the_outputs_agree_in_a_large_cluster_and_beyond_its_capacity() {
     try_seeds(vec![4, 11, 101], try_outputs, "many_seeds_of_agreement");
+}
+
+/// A sample arrives after the control loop has read, and a removal concerns a clone that does not serve.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_outputs_agree_with_late_metrics() {
+    try_seeds(vec![90_005, 90_007, 90_043], try_outputs, "many_seeds_of_agreement");
+}
+
+#[test]
+fn an_overload_that_only_the_dialog_foresees_is_a_contradiction() {
+    let end = end_without_scaling(&Day::new(2, 70.0, 2));
+    assert_eq!(contradiction(&end), None);
+
+    let mut commands = end.commands();
+    commands.warnings_of_down.clear();
+    let fault = contradiction_with(&end, commands).unwrap();
+    assert!(fault.starts_with("removal\n"), "{fault}");
 }
 
 #[test]

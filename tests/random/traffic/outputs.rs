@@ -73,6 +73,9 @@ pub fn visits(day: &Day, interval_minutes: u32) -> Vec<(Moment, CommandOutputs)>
             let mut interface = stage.start_interface(false);
             // The interface spreads the first requests of a large cluster over several refreshes.
             sleep(MINUTE).await;
+            if day.reports.is_sample_ahead_of_loop(stage.cloud.world().clock().now()) {
+                sleep(MINUTE).await;
+            }
             let now = stage.cloud.world().clock().now();
             let is_current = |state: &Arc<AppState>| {
                 state.clusters[0].observation.as_ref().is_some_and(|seen| seen.at >= now)
