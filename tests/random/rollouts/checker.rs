@@ -202,8 +202,17 @@ impl Checker<'_> {
 
         let is_steady =
             after[..=onset].windows(2).all(|it| request_rate(it) <= least_rate * STEADY);
-        let has_detach = after[..=onset].windows(2).any(|it| self.is_detach(&it[0], &it[1]));
-        is_steady && !has_detach && !before.iter().any(|tick| tick.is_overloaded)
+        let was_calm = !before.iter().any(|tick| tick.is_overloaded);
+        is_steady && was_calm && !self.is_detach_to_blame(&after[..=onset])
+    }
+
+    /// Returns true if the overload at the last of these ticks follows a `detach`, without which the
+    /// droplets would have coped.
+    fn is_detach_to_blame(&self, ticks: &[Tick]) -> bool {
+        let detach = ticks.windows(2).find(|pair| self.is_detach(&pair[0], &pair[1]));
+        let (Some([before_detach, _]), Some(onset)) = (detach, ticks.last()) else { return false };
+        let droplets_with_base = onset.serving.len() + onset.resting.len() + 1;
+        before_detach.demand < droplets_with_base as f64 * self.shift.full_at
     }
 
     fn is_avoidably_overloaded(&self, minute: u64) -> bool {
@@ -227,4 +236,31 @@ impl Checker<'_> {
 
 fn request_rate(pair: &[Tick]) -> f64 {
     (pair[1].requests - pair[0].requests) / TICK_S as f64
+}
+
+#[test]
+fn a_detach_only_excuses_a_removal_that_left_enough_droplets() {
+    // A removal and a `detach` take four droplets to two.
+    let is_removal_blamed = |demand: f64| {
+        let tick = |second: u64| Tick {
+            second,
+            droplets: 4,
+            serving: if second < 60 { (0..4).collect() } else { (0..2).collect() },
+            resting: [].into(),
+            successors: 0,
+            demand,
+            requests: second as f64,
+            failed_requests: 0.0,
+            is_overloaded: second >= 60,
+            is_rolled_back: false,
+            is_base_out: second >= 60,
+        };
+        let update = Attempt { task: Task::Update, from_second: 0, until_second: 90, result: None };
+        let ticks = (0..10).map(|index| tick(index * TICK_S)).collect();
+        let outcome = Outcome { ticks, attempts: vec![update], ..Outcome::default() };
+        Checker { shift: &Shift::new(4, 50.0, 4, Task::Update), outcome: &outcome }
+            .causes_overload(30)
+    };
+    assert!(!is_removal_blamed(2.5));
+    assert!(is_removal_blamed(3.5));
 }
