@@ -177,6 +177,16 @@ impl<'a> Terminal<'a> {
         let table = self.screen.text();
         let row = ROW.captures_iter(&table).position(|found| found[1] == *clone).unwrap();
         self.screen.keys(&format!("g{}{key}", "j".repeat(row)));
+        let promises_before = self.promises.len();
+        self.read_and_confirm(key).await;
+
+        // The dialog ignores the key if its plan has just changed, and says so.
+        if self.promises.len() == promises_before && self.screen.text().contains("just changed") {
+            self.read_and_confirm(key).await;
+        }
+    }
+
+    async fn read_and_confirm(&mut self, key: char) {
         self.pass(SECOND * 2).await;
         self.draw();
 
