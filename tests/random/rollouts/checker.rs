@@ -71,17 +71,28 @@ impl Checker<'_> {
             Some(Ok(())) => return None,
             Some(Err(_)) if !is_good_release => return None,
             Some(Err(ReleaseError::NotInUse)) if self.is_rightly_withdrawn(attempt) => return None,
+            Some(Err(ReleaseError::NotInUse)) if self.is_rejected_for_errors(attempt) => {
+                "blames a good version for errors"
+            }
             Some(Err(ReleaseError::NotInUse)) => "rejects a good version",
             Some(Err(_)) => "fails",
         };
         Some(format!("{task:?} from minute {} {fault}", from_second / 60))
     }
 
+    fn is_rejected_for_errors(&self, attempt: &Attempt) -> bool {
+        self.ends_by_saying(attempt, "was rejected")
+            && self.ends_by_saying(attempt, "were server errors")
+    }
+
+    fn ends_by_saying(&self, attempt: &Attempt, words: &str) -> bool {
+        let mut lines = self.outcome.said.iter();
+        lines.any(|(second, text)| *second == attempt.until_second && text.contains(words))
+    }
+
     /// Returns true if no version was blamed, and the cluster really was too busy for most of an hour.
     fn is_rightly_withdrawn(&self, attempt: &Attempt) -> bool {
-        let is_said = self.outcome.said.iter().any(|(second, text)| {
-            *second == attempt.until_second && text.contains("was withdrawn")
-        });
+        let is_said = self.ends_by_saying(attempt, "was withdrawn");
         let is_crowded = |tick: &&Tick| {
             tick.is_overloaded
                 || tick.demand >= CROWDED * tick.serving.len() as f64 * self.shift.full_at
