@@ -58,7 +58,7 @@ pub fn start_file(
     let failure = Arc::new(WriteFailure::default());
     if let Err(error) = open() {
         failure.record(&error);
-        failure.report(console);
+        failure.report(console, WHILE_RUNNING);
     }
 
     let failure_of_lines = Arc::clone(&failure);
@@ -68,7 +68,7 @@ pub fn start_file(
             failure_of_lines.record(error);
             // Other commands warn when they end, because the interface may be using the terminal.
             if console.is_of_service() {
-                failure_of_lines.report(console);
+                failure_of_lines.report(console, WHILE_RUNNING);
             }
         }
         written
@@ -93,9 +93,13 @@ impl LogFile {
     /// Waits briefly until everything is written, and warns if lines were lost.
     pub fn drain(&self) {
         self.file_console.drain();
-        self.failure.report(self.console);
+        self.failure.report(self.console, AT_EXIT);
     }
 }
+
+/// What a failure of the log file means, depending on when it is reported.
+const WHILE_RUNNING: &str = "Trying again for each line";
+const AT_EXIT: &str = "Lines of this run are missing from it";
 
 /// The first error in writing the log file. A full disk fails for every line, but gets one warning.
 #[derive(Default)]
@@ -109,12 +113,11 @@ impl WriteFailure {
         self.cause.get_or_init(|| error.to_string());
     }
 
-    fn report(&self, console: Console) {
+    fn report(&self, console: Console, consequence: &str) {
         if let Some(cause) = self.cause.get()
             && !self.is_reported.swap(true, Ordering::Relaxed)
         {
-            console
-                .warn(&format!("cannot write the log file: {cause}. Trying again for each line"));
+            console.warn(&format!("cannot write the log file: {cause}. {consequence}"));
         }
     }
 }

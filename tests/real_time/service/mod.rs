@@ -280,6 +280,24 @@ fn a_log_file_that_cannot_be_written_does_not_stop_the_service() {
 
 #[test]
 #[cfg(target_os = "linux")]
+fn a_command_that_has_ended_does_not_promise_to_try_its_log_file_again() {
+    let api = Api::new(1, 0.15);
+    let home = tempfile::tempdir().unwrap();
+    let config = format!("api_url = '{}'\n{}", api.url, cluster("web", "web"));
+    fs::write(home.path().join("config.toml"), config).unwrap();
+    write_private(&home.path().join("token"), TOKEN);
+
+    let mut command = launcher::dropscale(home.path());
+    command.current_dir(home.path()).args(["--config", "config.toml", "--token-file", "token"]);
+    let output = command.args(["status", "-vv", "--log-file", "/dev/full"]).output().unwrap();
+
+    let warning = String::from_utf8(output.stderr).unwrap();
+    assert!(warning.contains("Lines of this run are missing from it"), "{warning}");
+    assert!(output.status.success() && !warning.contains("Trying again"), "{warning}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_log_file_on_a_full_disk_gets_one_warning_and_the_service_goes_on() {
     let api = Api::new(1, 0.15);
     let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", "/dev/full"]);
