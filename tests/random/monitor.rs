@@ -93,15 +93,20 @@ impl Monitor {
         if call.method == "GET" && !call.path.starts_with("/v2/droplets") {
             return;
         }
+        self.note_health(world);
+        if call.method != "GET" {
+            self.before = world.droplets().map(|it| (it.id, self.describe(it, world))).collect();
+        }
+    }
+
+    /// Notes which droplets serve or fail now. A run must call this itself while dropscale is stopped.
+    pub fn note_health(&mut self, world: &World) {
         for droplet in world.droplets() {
             if serves(droplet, world, self.has_workers()) {
                 self.served_at_ms.insert(droplet.id, world.now_ms());
             } else if is_attached(droplet, world) {
                 self.failed_at_ms.insert(droplet.id, world.now_ms());
             }
-        }
-        if call.method != "GET" {
-            self.before = world.droplets().map(|it| (it.id, self.describe(it, world))).collect();
         }
     }
 

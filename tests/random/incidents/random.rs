@@ -214,6 +214,9 @@ impl Run {
             if let Some(state) = self.service_state() {
                 note_failed_operations(&mut self.truth, &state.borrow());
             }
+            if self.night.service.is_none() {
+                self.night.world.with(|world| self.monitor.lock().unwrap().note_health(world));
+            }
             after_tick(tick);
             if let Some((_, recorder)) = &self.night.service
                 && tick % 30 == 0
@@ -399,9 +402,9 @@ async fn the_checker_finds_false_sentences_and_missing_incidents() {
 #[test]
 fn headlines_are_true_on_random_nights() {
     // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick,
-    // and the end of the night interrupts an `attach`.
-    let rare = [1615, 1841, 1872, 331];
-    check_nights(sample(124, (0..120).chain(rare)));
+    // the end of the night interrupts an `attach`, and a clone recovers just before the service starts.
+    let rare = [1615, 1841, 1872, 331, 92_196];
+    check_nights(sample(125, (0..120).chain(rare)));
 }
 
 #[test]
