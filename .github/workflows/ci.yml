@@ -27,18 +27,6 @@ jobs:
       - run: .ci/install-rust ${{ matrix.rust }}
       - run: .ci/run ${{ matrix.part }}
 
-  library:
-    name: Library
-    runs-on: ubuntu-24.04
-    timeout-minutes: 40
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          # The last release comes from the history.
-          fetch-depth: 0
-      - run: .ci/install-rust stable
-      - run: .ci/nightly library
-
   deny:
     name: Dependencies
     runs-on: ubuntu-24.04

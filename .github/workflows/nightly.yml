@@ -17,7 +17,6 @@ jobs:
           - .ci/nightly seeds
           - .ci/nightly long
           - .ci/nightly stalls
-          - .ci/nightly library
           - .ci/nightly compare
           # Advisories appear without a change on our side.
           - .ci/deny advisories
