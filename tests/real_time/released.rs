@@ -49,7 +49,7 @@ fn everything_for_a_released_version_still_works() {
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
         let needs_program = [
             "1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7", "47db354", "694cd97", "fc60779",
-            "ccb40b5", "0150406",
+            "ccb40b5", "0150406", "090c306",
         ]
         .iter()
         .any(|name| folder.ends_with(name));
@@ -214,6 +214,11 @@ fn the_journal_of_0150406_is_read_whole() {
     assert_read_whole(include_str!("../released/0150406/state/journal.jsonl"));
 }
 
+#[test]
+fn the_journal_of_090c306_is_read_whole() {
+    assert_read_whole(include_str!("../released/090c306/state/journal.jsonl"));
+}
+
 fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -320,7 +325,7 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 }
 
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. The releases from ad08f45 to 0150406 have the same scripts.
+/// the released one, too. The releases from ad08f45 to 090c306 have the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

@@ -58,3 +58,8 @@ fn what_ccb40b5_has_recorded_is_read_whole() {
 fn what_0150406_has_recorded_is_read_whole() {
     assert_eq!(count_samples("0150406"), [166, 166, 2, 2, 1]);
 }
+
+#[test]
+fn what_090c306_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("090c306"), [0]);
+}
