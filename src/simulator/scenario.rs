@@ -219,7 +219,7 @@ pub struct BalancerConfig {
     pub(super) errored_until: Option<Duration>,
     /// The name of another load balancer, which lists the first droplets by id.
     pub(super) second: Option<String>,
-    pub(super) reports: ReportsConfig,
+    pub reports: ReportsConfig,
 }
 
 impl Default for BalancerConfig {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Flaw, World};
 use crate::simulator::droplet::State;
+use crate::simulator::trouble::Trouble;
 
 impl World {
     /// Multiplies the current load.
@@ -141,6 +142,11 @@ impl World {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             droplet.error_share = share;
         }
+    }
+
+    /// Starts a trouble that the scenario does not have.
+    pub fn add_trouble(&mut self, trouble: Trouble) {
+        Arc::make_mut(&mut self.scenario).workload.troubles.push(trouble);
     }
 
     /// Installs a version on a droplet, so that its later snapshots have the same flaw.

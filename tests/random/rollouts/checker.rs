@@ -4,19 +4,20 @@
 
 use dropscale::worker::ReleaseError;
 
+use super::failures;
 use super::run::{Attempt, Outcome, TICK_S, Tick};
 use super::shift::{Shift, Task};
 use crate::random::traffic::overload;
 use crate::random::traffic::run::FAILING_SHARE;
 
-const STEP_S: u64 = 120;
+pub const STEP_S: u64 = 120;
 
 /// When a droplet leaves, the newest sample that we can know has ended between these times before.
-const YOUNGEST_SAMPLE_S: u64 = 45;
+pub const YOUNGEST_SAMPLE_S: u64 = 45;
 const OLDEST_SAMPLE_S: u64 = 285;
 
 /// Between a decision and its effect, an operation waits for this many late responses.
-const LATE_RESPONSES: u64 = 3;
+pub const LATE_RESPONSES: u64 = 3;
 
 /// Machines differ by 6%, so the mean of the others is only known to within a few points.
 const OVERLOADED_SHARE: f64 = 1.03;
@@ -45,6 +46,7 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
     for attempt in &outcome.attempts {
         faults.extend(checker.check_result(attempt));
         faults.extend(checker.check_room(attempt));
+        faults.extend(failures::check(attempt, shift, outcome));
     }
     faults.extend(checker.check_lasting_overload());
     faults.extend(checker.check_repetition());
@@ -63,13 +65,11 @@ impl Checker<'_> {
 
     fn check_result(&self, attempt: &Attempt) -> Option<String> {
         let Attempt { task, from_second, .. } = attempt;
-        let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra | Task::Update);
-        let is_broken_release = matches!(task, Task::BadRelease | Task::HangingRelease);
         let fault = match attempt.result.as_ref() {
             None => "does not end",
-            Some(Ok(())) if is_broken_release => "accepts a broken version",
+            Some(Ok(())) if task.is_broken_release() => "accepts a broken version",
             Some(Ok(())) => return None,
-            Some(Err(_)) if !is_good_release => return None,
+            Some(Err(_)) if !task.is_good_release() => return None,
             Some(Err(ReleaseError::NotInUse)) if self.is_rightly_withdrawn(attempt) => return None,
             Some(Err(ReleaseError::NotInUse)) if self.is_rejected_for_errors(attempt) => {
                 "blames a good version for errors"
@@ -81,24 +81,22 @@ impl Checker<'_> {
     }
 
     fn is_rejected_for_errors(&self, attempt: &Attempt) -> bool {
-        self.ends_by_saying(attempt, "was rejected")
-            && self.ends_by_saying(attempt, "were server errors")
-    }
-
-    fn ends_by_saying(&self, attempt: &Attempt, words: &str) -> bool {
-        let mut lines = self.outcome.said.iter();
-        lines.any(|(second, text)| *second == attempt.until_second && text.contains(words))
+        self.outcome.ends_by_saying(attempt, "was rejected")
+            && self.outcome.ends_by_saying(attempt, "were server errors")
     }
 
     /// Returns true if no version was blamed, and the cluster really was too busy for most of an hour.
     fn is_rightly_withdrawn(&self, attempt: &Attempt) -> bool {
-        let is_said = self.ends_by_saying(attempt, "was withdrawn");
+        let is_said = self.outcome.ends_by_saying(attempt, "was withdrawn");
         let is_crowded = |tick: &&Tick| {
             tick.is_overloaded
                 || tick.demand >= CROWDED * tick.serving.len() as f64 * self.shift.full_at
         };
-        let crowded =
-            self.between(attempt.from_second, attempt.until_second).iter().filter(is_crowded);
+        let crowded = self
+            .outcome
+            .between(attempt.from_second, attempt.until_second)
+            .iter()
+            .filter(is_crowded);
         is_said && crowded.count() as u64 * TICK_S >= LONGEST_WAIT_S * 3 / 4
     }
 
@@ -146,14 +144,14 @@ impl Checker<'_> {
             return true;
         }
 
-        let at_start = self.between(
+        let at_start = self.outcome.between(
             release.from_second.saturating_sub(self.oldest_sample_s() + STEP_S),
             release.from_second + STEP_S,
         );
         let was_busy = at_start.iter().any(Tick::is_busy);
         let has_waited = after.second - release.from_second >= LONGEST_WAIT_S;
         let recent =
-            self.between(after.second.saturating_sub(self.oldest_sample_s()), after.second);
+            self.outcome.between(after.second.saturating_sub(self.oldest_sample_s()), after.second);
         let is_one_at_a_time = recent.iter().all(|it| it.serving.len() <= after.serving.len() + 1);
         (was_busy || has_waited) && is_one_at_a_time
     }
@@ -165,7 +163,7 @@ impl Checker<'_> {
         let ends = second.saturating_sub(oldest_s)..=second.saturating_sub(YOUNGEST_SAMPLE_S);
         let capacity = |tick: &Tick| tick.serving.len() as f64 * self.shift.full_at;
         let sample = |end: u64| {
-            let ticks = self.between(end.saturating_sub(STEP_S), end);
+            let ticks = self.outcome.between(end.saturating_sub(STEP_S), end);
             let shown = ticks.iter().map(|tick| tick.demand.min(capacity(tick)));
             shown.sum::<f64>() / ticks.len() as f64
         };
@@ -178,7 +176,7 @@ impl Checker<'_> {
             return None;
         }
         let from_second = attempt.from_second + REMOVAL_S + self.shift.lag.as_secs() * 10;
-        let ticks = self.between(from_second, attempt.until_second);
+        let ticks = self.outcome.between(from_second, attempt.until_second);
         let removal = ticks.windows(2).find(|pair| pair[1].droplets < pair[0].droplets)?;
         Some(format!("in minute {}, a droplet is removed during a series", removal[1].second / 60))
     }
@@ -205,9 +203,10 @@ impl Checker<'_> {
     }
 
     fn causes_overload(&self, removal_second: u64) -> bool {
-        let before =
-            self.between(removal_second.saturating_sub(self.oldest_sample_s()), removal_second);
-        let after = self.between(removal_second, removal_second + BLAME_S);
+        let before = self
+            .outcome
+            .between(removal_second.saturating_sub(self.oldest_sample_s()), removal_second);
+        let after = self.outcome.between(removal_second, removal_second + BLAME_S);
         let least_rate = before.windows(2).map(request_rate).fold(f64::INFINITY, f64::min);
         let Some(onset) = after.iter().position(|tick| tick.is_overloaded) else { return false };
 
@@ -227,7 +226,7 @@ impl Checker<'_> {
     }
 
     fn is_avoidably_overloaded(&self, minute: u64) -> bool {
-        let ticks = self.between(minute * 60, (minute + 1) * 60);
+        let ticks = self.outcome.between(minute * 60, (minute + 1) * 60);
         let [first, .., last] = ticks else {
             return false;
         };
@@ -235,13 +234,6 @@ impl Checker<'_> {
         failed > (last.requests - first.requests) * FAILING_SHARE
             && ticks.iter().any(|tick| tick.is_overloaded)
             && last.droplets < self.shift.max
-    }
-
-    fn between(&self, from_second: u64, until_second: u64) -> &[Tick] {
-        let index = |second: u64| usize::try_from(second / TICK_S).unwrap();
-        let ticks = &self.outcome.ticks;
-        let end = (index(until_second) + 1).min(ticks.len());
-        &ticks[index(from_second).min(end)..end]
     }
 }
 
@@ -257,14 +249,11 @@ fn a_detach_only_excuses_a_removal_that_left_enough_droplets() {
             second,
             droplets: 4,
             serving: if second < 60 { (0..4).collect() } else { (0..2).collect() },
-            resting: [].into(),
-            successors: 0,
             demand,
             requests: second as f64,
-            failed_requests: 0.0,
             is_overloaded: second >= 60,
-            is_rolled_back: false,
             is_base_out: second >= 60,
+            ..Tick::default()
         };
         let update = Attempt { task: Task::Update, from_second: 0, until_second: 90, result: None };
         let ticks = (0..10).map(|index| tick(index * TICK_S)).collect();

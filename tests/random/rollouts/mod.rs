@@ -2,11 +2,15 @@
 //! them back, and reboots or replaces droplets beside the service, all at DigitalOcean's pace.
 //!
 //! `shift` says what happens, `run` records the simulator's truth, and `checker` judges that.
+//! `failures` has the law about failing requests.
 
+mod breaks;
 mod checker;
+mod failures;
 mod random;
 mod releases;
 mod run;
+mod score;
 mod series;
 mod shift;
 mod updates;

@@ -1,5 +1,5 @@
 //! Random rollouts. Every second seed has late reads, every fifth a limit of workers, and every
-//! seventh a version that hangs.
+//! seventh a version that hangs. Two of nine have a version that only breaks after its canary.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use fastrand::Rng;
 
 use super::checker::check;
 use super::run::run;
-use super::shift::{Ramp, Shift, Surge, Task};
+use super::shift::{HANGING, LateFlaw, Ramp, Shift, Surge, Task};
 use crate::assumptions::reports::{FIRST_SEED, Reports};
 use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::random::traffic::day::{Kind, Workers};
@@ -32,11 +32,18 @@ const TASKS: [Task; 8] = [
     Task::Replace,
 ];
 
+const LATE_FLAWS: [&str; 4] = [
+    HANGING,
+    HANGING,
+    "kind = 'database'\nfailing = 1.0\nwork = 0.3",
+    "kind = 'database'\nfailing = 0.2\nwork = 1.0",
+];
+
 fn between(rng: &mut Rng, least: f64, most: f64) -> f64 {
     least + rng.f64() * (most - least)
 }
 
-fn draw(seed: u64) -> Shift {
+pub fn draw(seed: u64) -> Shift {
     let rng = &mut Rng::with_seed(seed);
     let droplets = rng.usize(2..=7);
     let max = droplets + rng.usize(0..=5);
@@ -75,7 +82,23 @@ fn draw(seed: u64) -> Shift {
         shift.tasks.insert(0, Task::HangingRelease);
         shift.troubles.push(Kind::Retries(rng.u16(0..=3)).settings());
     }
+    if matches!(seed % 9, 2 | 4) {
+        break_after_canary(&mut shift, rng);
+    }
     shift
+}
+
+/// Makes the only task a release whose version breaks in a later batch.
+fn break_after_canary(shift: &mut Shift, rng: &mut Rng) {
+    shift.tasks = vec![Task::BreakingRelease];
+    // A single clone has no later batch.
+    shift.droplets += 1;
+    shift.max += 1;
+
+    let after_s = rng.choice([0, 0, 60, 180, 600]).unwrap();
+    shift.late_flaw = Some(LateFlaw { trouble: rng.choice(LATE_FLAWS).unwrap(), after_s });
+    shift.troubles.push(Kind::Retries(rng.u16(0..=3)).settings());
+    shift.ramps.push(Ramp { at_minute: 5, minutes: 0, add: shift.rate() * between(rng, 0.0, 0.5) });
 }
 
 /// Makes the application full before its processors are, which only the service can answer.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{
-    RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
+    Droplet, RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
 };
 use dropscale::control::worker::{RebootSeries, Replacement};
 use dropscale::observe::{MetricSelection, Observer};
@@ -19,7 +19,7 @@ use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::shift::{Shift, Task};
+use super::shift::{HANGING, Patch, Shift, Task};
 use crate::random::monitor::{Monitor, Violation};
 use crate::simulation::Simulation;
 
@@ -27,16 +27,21 @@ use crate::simulation::Simulation;
 const EPOCH_S: i64 = 1_780_000_080;
 pub const TICK_S: u64 = 10;
 
+/// The snapshot of [`Task::BreakingRelease`].
+const BREAKING: &str = "breaking";
+
 const IDLE_SHARE: f64 = 0.02;
 
 const LONGEST_TASK: Duration = Duration::from_secs(6 * 3600);
 const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
 /// The truth at one moment.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Tick {
     pub second: u64,
     pub droplets: usize,
+    /// The droplets behind the load balancer, whatever their health.
+    pub members: BTreeSet<u64>,
     pub serving: BTreeSet<u64>,
     /// The droplets that do not serve because overload makes them fail their check.
     pub resting: BTreeSet<u64>,
@@ -80,9 +85,22 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
     /// The IDs of the droplets that have got the patch.
     pub patched: Vec<u64>,
+    /// The second in which the shift's late flaw has started.
+    pub broken_second: Option<u64>,
 }
 
 impl Outcome {
+    pub fn between(&self, from_second: u64, until_second: u64) -> &[Tick] {
+        let index = |second: u64| usize::try_from(second / TICK_S).unwrap();
+        let end = (index(until_second) + 1).min(self.ticks.len());
+        &self.ticks[index(from_second).min(end)..end]
+    }
+
+    pub fn ends_by_saying(&self, attempt: &Attempt, words: &str) -> bool {
+        let mut lines = self.said.iter();
+        lines.any(|(second, text)| *second == attempt.until_second && text.contains(words))
+    }
+
     pub fn failed_requests(&self) -> f64 {
         self.ticks.last().unwrap().failed_requests - self.ticks[0].failed_requests
     }
@@ -130,6 +148,7 @@ struct Stage {
     setup: ClusterSetup,
     nonces: Nonces,
     is_strict: bool,
+    patch: Patch,
     started_at: Instant,
     outcome: Mutex<Outcome>,
     /// The droplets with the patch, and for how many seconds each has served with it.
@@ -152,7 +171,8 @@ pub fn run(shift: &Shift) -> Outcome {
         tokio::select! {
             biased;
             () = stage.watch(shift) => {}
-            () = Box::pin(stage.work(&shift.tasks)) => {}
+            () = stage.break_version(shift) => {}
+            () = Box::pin(stage.work(shift)) => {}
         }
         let removal_seconds = stage.world.with(|world| removal_seconds(world));
         let violations = stage.world.with(|world| monitor.lock().unwrap().finish(world));
@@ -181,6 +201,7 @@ impl Stage {
             setup: shift.setup(),
             nonces: simulation.nonces,
             is_strict: shift.is_strict,
+            patch: shift.patch,
             started_at: Instant::now(),
             outcome: Mutex::default(),
             patched: Arc::default(),
@@ -223,8 +244,35 @@ impl Stage {
         }
     }
 
-    async fn work(&self, tasks: &[Task]) {
-        for &task in tasks {
+    /// Starts the late flaw, and never returns.
+    async fn break_version(&self, shift: &Shift) {
+        let Some(flaw) = shift.late_flaw else { return pending().await };
+        let has_second_batch = |world: &mut World| {
+            let mut serving = world.balancers()[0].members.iter().filter(|it| it.1.healthy);
+            let is_accepted =
+                newest_release(world).is_some_and(|it| it.state == ReleaseState::Accepted);
+            let new: Vec<u64> = world
+                .droplets()
+                .filter(|droplet| world.droplet_image(droplet).name == BREAKING)
+                .map(|droplet| droplet.id)
+                .collect();
+            is_accepted && serving.any(|(id, _)| new.iter().skip(1).any(|later| later == id))
+        };
+        while !self.world.with(has_second_batch) {
+            sleep(Duration::from_secs(TICK_S)).await;
+        }
+        sleep(Duration::from_secs(flaw.after_s)).await;
+
+        let trouble = format!("snapshot = '{BREAKING}'\n{}", flaw.trouble);
+        self.world.with(|world| world.add_trouble(toml::from_str(&trouble).unwrap()));
+        self.say("[the version breaks]");
+        self.outcome.lock().unwrap().broken_second = Some(self.second());
+        pending::<()>().await;
+    }
+
+    async fn work(&self, shift: &Shift) {
+        sleep(shift.delay).await;
+        for &task in &shift.tasks {
             sleep(PAUSE_BETWEEN_TASKS).await;
             let from_second = self.second();
             self.say(&format!("$ {task:?}"));
@@ -248,7 +296,9 @@ impl Stage {
             | Task::ReleaseWithExtra
             | Task::BadRelease
             | Task::HangingRelease
+            | Task::BreakingRelease
             | Task::CostlyRelease => self.release(task).await,
+            Task::ReleaseOfBase => self.release_base(false).await,
             Task::Rollback => self.roll_back().await,
             Task::RebootAll => self.reboot_all().await,
             Task::RollingPatch => self.roll_patch().await,
@@ -266,6 +316,7 @@ impl Stage {
         let name = match task {
             Task::HangingRelease => "hanging".to_owned(),
             Task::CostlyRelease => "costly".to_owned(),
+            Task::BreakingRelease => BREAKING.to_owned(),
             _ => format!("v{}", self.second()),
         };
         let flaw = if task == Task::BadRelease { Flaw::Errors } else { Flaw::None };
@@ -286,15 +337,18 @@ impl Stage {
         let observer = Observer::new(self.cloud.clone(), spec.clone(), MetricSelection::default());
         let scaler = Scaler::new(self.cloud.clone(), spec, policy, self.nonces.clone());
         scaler.run(observer, Operation::requested(Change::Detach(base)), Arc::new(|_| {})).await;
+        self.release_base(true).await
+    }
 
+    async fn release_base(&self, retires_base: bool) -> Result<(), ReleaseError> {
         let name = format!("v{}", self.second());
         self.world.with(|world| world.add_snapshot(&name, Flaw::None));
         sleep(Duration::from_secs(60)).await;
         let seen = self.controller().read_for_release().await.unwrap();
         let image = seen.snapshots.iter().find(|image| image.name == name).unwrap();
         let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
-        self.deploy(Deployment { is_fresh: true, ..deployment }.with_options(false, Some(true)))
-            .await
+        let deployment = Deployment { is_fresh: true, ..deployment };
+        self.deploy(deployment.with_options(false, Some(retires_base))).await
     }
 
     async fn roll_back(&self) -> Result<(), ReleaseError> {
@@ -346,7 +400,12 @@ impl Stage {
         let mut batches = Vec::new();
         for member in observation.members.iter().rev().filter(|member| member.serves()) {
             let (id, patched) = (member.droplet.id, Arc::clone(&self.patched));
-            let install = move |_| {
+            let (world, hangs) = (self.world.clone(), self.patch.hangs);
+            let install = move |droplet: Droplet| {
+                if hangs {
+                    let trouble = format!("droplet = '{}'\n{HANGING}", droplet.name);
+                    world.with(|world| world.add_trouble(toml::from_str(&trouble).unwrap()));
+                }
                 patched.lock().unwrap().insert(id.0, 0);
                 sleep(Duration::from_secs(20)).map(|()| true).boxed()
             };
@@ -368,15 +427,20 @@ impl Stage {
     }
 }
 
+fn newest_release(world: &World) -> Option<Release> {
+    let releases = world.tags().into_iter().filter_map(|(tag, _)| Release::parse("web", tag));
+    releases.max_by_key(|release| release.number)
+}
+
 fn truth(world: &World, second: u64) -> Tick {
     let members = &world.balancers().last().unwrap().members;
     let serving: Vec<_> =
         world.droplets().filter(|it| members.get(&it.id).is_some_and(|it| it.healthy)).collect();
-    let releases = world.tags().into_iter().filter_map(|(tag, _)| Release::parse("web", tag));
-    let release = releases.max_by_key(|release| release.number);
+    let release = newest_release(world);
     Tick {
         second,
         droplets: world.droplets().count(),
+        members: members.keys().copied().collect(),
         serving: serving.iter().map(|droplet| droplet.id).collect(),
         resting: world
             .droplets()

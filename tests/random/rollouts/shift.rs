@@ -8,11 +8,8 @@ use dropscale::worker::ClusterSetup;
 
 use crate::assumptions::reports::Reports;
 
-/// What is wrong with the snapshots of [`Task::HangingRelease`] and [`Task::CostlyRelease`].
-const FLAWS: [&str; 2] = [
-    "snapshot = 'hanging'\nkind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'",
-    "while_serving = 'costly'\nkind = 'slow'\nfactor = 4.0",
-];
+/// A trouble that passes the health check, but lets every request time out.
+pub const HANGING: &str = "kind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Task {
@@ -25,6 +22,10 @@ pub enum Task {
     HangingRelease,
     /// A release of a version beside which each request costs every droplet four times the CPU.
     CostlyRelease,
+    /// A release of a version that works until the shift's `late_flaw` starts.
+    BreakingRelease,
+    /// A release of a new snapshot of the base droplet, which goes on serving.
+    ReleaseOfBase,
     /// `detach`, and at once `deploy --retire-base`.
     Update,
     Rollback,
@@ -35,6 +36,26 @@ pub enum Task {
     Replace,
     /// The same in two terminals. The second one confirms this many seconds later.
     ReplaceTwice(u64),
+}
+
+impl Task {
+    pub fn is_good_release(self) -> bool {
+        matches!(self, Self::Release | Self::ReleaseWithExtra | Self::ReleaseOfBase | Self::Update)
+    }
+
+    /// Returns true if the version is broken from its start.
+    pub fn is_broken_release(self) -> bool {
+        matches!(self, Self::BadRelease | Self::HangingRelease)
+    }
+}
+
+/// What goes wrong with a version after its canary has passed.
+#[derive(Debug, Clone, Copy)]
+pub struct LateFlaw {
+    /// The fields of a trouble.
+    pub trouble: &'static str,
+    /// How long after the first droplet of the second batch serves the trouble starts.
+    pub after_s: u64,
 }
 
 /// A change of the requests per second. A hundred keep one droplet fully busy.
@@ -62,6 +83,8 @@ pub struct Patch {
     /// The share that fails at first, which fades away within `warm_up_s`.
     pub cold_failing: f64,
     pub warm_up_s: u64,
+    /// Whether its requests take until their timeout.
+    pub hangs: bool,
 }
 
 impl Patch {
@@ -72,6 +95,7 @@ impl Patch {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Shift {
     pub seed: u64,
     pub droplets: usize,
@@ -84,7 +108,10 @@ pub struct Shift {
     pub lag: Duration,
     pub reports: Reports,
     pub reports_responses: bool,
+    /// Whether visitors leave before a request times out, so that it gets no response.
+    pub do_clients_leave: bool,
     pub patch: Patch,
+    pub late_flaw: Option<LateFlaw>,
     pub ramps: Vec<Ramp>,
     pub surge: Option<Surge>,
     /// The fields of each of the scenario's `troubles`.
@@ -92,6 +119,8 @@ pub struct Shift {
     /// The share of its processors at which a droplet is full.
     pub full_at: f64,
     pub is_strict: bool,
+    /// How much later than usual the first task starts.
+    pub delay: Duration,
     pub tasks: Vec<Task>,
 }
 
@@ -108,12 +137,15 @@ impl Shift {
             lag: Duration::ZERO,
             reports: Reports::default(),
             reports_responses: true,
+            do_clients_leave: false,
             patch: Patch::default(),
+            late_flaw: None,
             ramps: Vec::new(),
             surge: None,
             troubles: Vec::new(),
             full_at: 1.0,
             is_strict: false,
+            delay: Duration::ZERO,
             tasks: vec![task],
         }
     }
@@ -129,6 +161,9 @@ impl Shift {
         let mut reports = self.reports.settings();
         if !self.reports_responses {
             reports = reports.replace('{', "{ responses = 'missing',");
+        }
+        if self.do_clients_leave {
+            reports = reports.replace('{', "{ clients_leave_after = '10s',");
         }
         let lag_s = self.reports.droplet_lag_s();
         let mut text = format!(
@@ -148,7 +183,11 @@ impl Shift {
             let ramp = format!("at = '{at_minute}m'\nover = '{minutes}m'\nadd = {add:?}");
             writeln!(text, "[[workload.ramps]]\n{ramp}").unwrap();
         }
-        for trouble in self.troubles.iter().map(String::as_str).chain(FLAWS) {
+        let flaws = [
+            format!("snapshot = 'hanging'\n{HANGING}"),
+            "while_serving = 'costly'\nkind = 'slow'\nfactor = 4.0".to_owned(),
+        ];
+        for trouble in self.troubles.iter().chain(&flaws) {
             writeln!(text, "[[workload.troubles]]\n{trouble}").unwrap();
         }
         Scenario::parse(&text, "shift").unwrap()

@@ -1,5 +1,6 @@
 //! Random series behind a health check that does not reach the application. Their patch breaks all,
-//! some or none of a droplet's requests, and most days also have errors of another cause.
+//! some or none of a droplet's requests, and most days also have errors of another cause. On a third
+//! of the days, visitors leave before a request that hangs gets its response.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -7,6 +8,7 @@ use std::sync::Mutex;
 use dropscale::worker::ReleaseError;
 use fastrand::Rng;
 
+use super::breaks::BY_CHANCE;
 use super::checker::check;
 use super::run::{Outcome, TICK_S, run};
 use super::shift::{Patch, Ramp, Shift, Task};
@@ -42,8 +44,7 @@ fn draw(seed: u64) -> Shift {
         shift.patch = Patch { cold_failing, warm_up_s: rng.u64(10..360), ..shift.patch };
     }
 
-    // With slow pages, the samples count whole requests, which come and fail by chance.
-    shift.troubles.push("kind = 'slow_pages'\nshare = 0.01\ntime = '1s'".to_owned());
+    shift.troubles.push(BY_CHANCE.to_owned());
     let failing = between(rng, 0.005, 0.08);
     match rng.u8(0..4) {
         0 => shift.troubles.push(format!("kind = 'database'\nfailing = {failing:?}\nwork = 1.0")),
@@ -58,6 +59,8 @@ fn draw(seed: u64) -> Shift {
         let add = shift.rate() * between(rng, -0.3, 1.0);
         shift.ramps.push(Ramp { at_minute: rng.u32(0..15), minutes: rng.u32(2..15), add });
     }
+    shift.do_clients_leave = rng.u8(0..3) == 0;
+    shift.patch.hangs = shift.do_clients_leave && shift.patch.failing >= 1.0;
     shift
 }
 
@@ -122,6 +125,15 @@ fn a_patch_that_breaks_everything_stops_at_the_first_droplet() {
 }
 
 #[test]
+fn a_patch_that_hangs_stops_by_the_second_droplet_although_its_visitors_leave() {
+    let patch = Patch { failing: 1.0, hangs: true, ..Patch::default() };
+    let shift =
+        Shift { patch, do_clients_leave: true, ..Shift::new(4, 20.0, 4, Task::RollingPatch) };
+    let outcome = run(&shift);
+    assert!(outcome.patched.len() <= 2 && message(&outcome).contains(RISE), "{outcome}");
+}
+
+#[test]
 #[ignore = "takes many minutes"]
 fn many_seeds_of_patches() {
     try_seeds(chosen_seeds(), try_seed, "many_seeds_of_patches");
@@ -155,7 +167,11 @@ fn the_score_of_the_patches() {
 
         let [_, _, responses_lag_s, _] = shift.reports.extra_lags_s;
         let responses = if responses_lag_s > 0 { "late" } else { "current" };
-        let name = format!("{responses} responses, breaks {:3.0}%", shift.patch.failing * 100.0);
+        let mut name =
+            format!("{responses} responses, breaks {:3.0}%", shift.patch.failing * 100.0);
+        if shift.patch.hangs {
+            name += ", unanswered";
+        }
         let mut rows = rows.lock().unwrap();
         let row = rows.entry(name).or_default();
         if is_done {

@@ -4,13 +4,11 @@ use dropscale::worker::ReleaseError;
 
 use super::releases::{minutes, passes};
 use super::run::{Outcome, run};
-use super::shift::{Ramp, Shift, Surge, Task};
+use super::shift::{HANGING, Ramp, Shift, Surge, Task};
 use crate::random::traffic::day::{Kind, Workers};
 use crate::sample::sample;
 
 const TOO_BUSY: &str = "too busy for a comparison";
-
-const HANGING: &str = "kind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'";
 
 /// The snapshot of a shift's first release, which is named after the second in which it starts.
 const FIRST_VERSION: &str = "v150";

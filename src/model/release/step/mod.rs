@@ -392,7 +392,7 @@ impl Rollout<'_> {
         if let Some(detached) = successors.iter().find(|clone| clone.stage().is_detached()) {
             return self.step_for_detached(detached);
         }
-        if !self.is_judged() || self.has_last_batch_passed() {
+        if !self.is_judged() {
             return self.examine_health(successors);
         }
 
@@ -421,8 +421,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// The step for new droplets of a version that was in use before, or has passed for good. They
-    /// only have to be healthy.
+    /// The step for new droplets of a version that was in use before. They only have to be healthy.
     fn examine_health(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
         let is_proven = true;
         let mut healthy = Vec::new();

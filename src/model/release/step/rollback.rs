@@ -185,7 +185,10 @@ impl Rollout<'_> {
     pub(super) fn needs_own_successor(&self, clone: &Member) -> bool {
         let observation = self.observation;
         if observation.is_withdrawn(&self.record) && clone.is_in_rotation() {
-            return self.room(TEMPORARY).is_ok() && self.require_image().is_ok();
+            // One place is enough for swapping, so only the last clone of a batch makes room.
+            let is_last = observation.replacements().count() <= 1;
+            let must_make_room = is_last && self.room(TEMPORARY).is_err();
+            return !must_make_room && self.require_image().is_ok();
         }
 
         let predecessor = clone.replaces.and_then(|id| observation.member(id));

@@ -1,5 +1,6 @@
 //! Ends a release that an hour of overload has kept from being judged. A broken version can hide
 //! behind the load, so it is not accepted. It is not blamed either, and can be released again.
+//! That also holds for a later batch, if more requests fail than before the release.
 //! A canary that helps to carry the overload only leaves once another droplet can take its place.
 
 use crate::model::cluster::{ReleaseFailure, Responses, last};

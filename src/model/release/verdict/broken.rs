@@ -1,11 +1,12 @@
 //! Recognises a canary that fails every request, as soon as it has served for one whole sample. The
 //! load balancer only counts the errors of all droplets together, so they have to begin with the
-//! canary, and have the size of its share of the traffic.
+//! canary, and have the size of its share of the traffic. In an overload, that size also tells new
+//! droplets that hang, in any batch.
 
 use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of, newly_failing};
 use super::overload::CanaryLoad;
-use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
+use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed, last};
 use crate::model::release::Rollout;
 
 /// The fewest old droplets that are needed to tell a broken canary from a short outage of all.
@@ -59,28 +60,33 @@ impl Rollout<'_> {
         None
     }
 
-    /// Returns the errors if they have matched the canary's share in every whole sample since it
-    /// joined. A canary that hangs looks like an overload otherwise, and a real overload only passes
-    /// through that share.
-    pub(super) fn hanging_canary(
+    /// Returns the errors if they have matched the new droplets' share in each of the last whole
+    /// samples. A version that hangs looks like an overload otherwise, and a real overload only
+    /// passes through that share.
+    pub(super) fn hanging_droplets(
         &self,
         responses: &[Responses],
         baseline: &Baseline<'_>,
         load: &CanaryLoad<'_>,
     ) -> Option<ReleaseFailure> {
         let limits = &self.policy.release;
-        let whole_samples = responses.get(1..)?;
+        let whole_samples = last(responses.get(1..)?, CHECKS);
         let sum = Responses::sum(whole_samples)?;
         let is_enough = whole_samples.len() >= CHECKS
             && sum.server_errors >= limits.min_requests.unwrap_or(1.0);
-        if !self.is_at_canary() || limits.error_rise.is_none() || !is_enough {
+        if limits.error_rise.is_none() || !is_enough {
+            return None;
+        }
+        // A batch's share is large, so a real overload often matches it. But then all droplets work.
+        if !self.is_at_canary() && load.do_new_ones_work() {
             return None;
         }
 
         let before = baseline.errors_when_calm();
+        let new_droplets = baseline.share * self.observation.serving().count() as f64;
         for sample in whole_samples {
             // Autoscaling may have changed the share since.
-            let share = load_of(sample, self.observation) / sample.all;
+            let share = new_droplets * load_of(sample, self.observation) / sample.all;
             let tolerance =
                 (DEVIATIONS * chance(share, sample.all) / share).clamp(LASTING_MATCH, MATCH);
             let deviation = newly_failing(sample, before) / share - 1.0;

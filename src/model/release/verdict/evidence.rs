@@ -8,7 +8,7 @@ use super::baseline::Baseline;
 use super::overload::{CanaryLoad, SortedSamples};
 use super::quiet::ScatteredErrors;
 use super::suspicion::Suspicion;
-use super::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
+use super::{CHECKS, JUDGED_STEPS, since_joining};
 use crate::model::cluster::{Caveats, Member, ReleaseFailure, Responses, Trial, elapsed, last};
 use crate::model::release::Rollout;
 
@@ -25,13 +25,12 @@ pub(crate) enum ResponseVerdict {
 impl Rollout<'_> {
     pub(crate) fn evidence(&self) -> ResponseVerdict {
         let Some(trial) = self.open_canary() else { return ResponseVerdict::Fine };
-        let baseline = Baseline::new(trial, self);
-        self.weigh(&trial.since, self.observation.at, trial, &baseline)
+        self.weigh(trial, &Baseline::new(trial, self))
     }
 
     /// Returns the trial as long as its responses can reject the version.
     fn open_canary(&self) -> Option<&Trial> {
-        if !self.is_judged() || self.has_last_batch_passed() {
+        if !self.is_judged() || self.has_replaced_all() {
             return None;
         }
         self.observation.trial.as_ref()
@@ -39,13 +38,9 @@ impl Rollout<'_> {
 
     /// Judges the responses. A broken canary or three bad samples in a row reject the version. If
     /// the samples are only worse when added up, the version is in doubt for a limited time.
-    fn weigh(
-        &self,
-        responses: &[Responses],
-        now: Timestamp,
-        trial: &Trial,
-        baseline: &Baseline<'_>,
-    ) -> ResponseVerdict {
+    fn weigh(&self, trial: &Trial, baseline: &Baseline<'_>) -> ResponseVerdict {
+        let responses = &trial.since[..];
+        let now = self.observation.at;
         let load = CanaryLoad::new(self, baseline);
         let samples = load.sort(responses);
         if samples.overloaded.is_empty()
@@ -54,7 +49,7 @@ impl Rollout<'_> {
             return ResponseVerdict::Against(failure);
         }
         if !samples.overloaded.is_empty()
-            && let Some(failure) = self.hanging_canary(responses, baseline, &load)
+            && let Some(failure) = self.hanging_droplets(responses, baseline, &load)
         {
             return ResponseVerdict::Against(failure);
         }
@@ -89,6 +84,13 @@ impl Rollout<'_> {
             && self.patience().is_some_and(|patience| elapsed(errors.first_at, now) < patience)
         {
             return ResponseVerdict::Doubt(errors.failure);
+        }
+
+        // The load only excuses errors, and proves nothing: a version that hangs looks the same.
+        if samples.ends_with_overload()
+            && let Some(failure) = baseline.rise_of_errors(last(responses, 1))
+        {
+            return missing_pages.unwrap_or(ResponseVerdict::Doubt(failure));
         }
         missing_pages.unwrap_or(ResponseVerdict::Fine)
     }
@@ -144,46 +146,14 @@ impl Rollout<'_> {
         ScatteredErrors::find(samples, baseline)
     }
 
-    /// Returns true once every droplet that has to be replaced has a successor, and those have
-    /// passed. What happens afterwards is for a person to judge.
-    pub(crate) fn has_last_batch_passed(&self) -> bool {
-        let observation = self.observation;
-        let is_ready = |clone: &&Member| !clone.is_unfinished() && self.has_target(clone);
-        let successors: Vec<&Member> = observation.replacements().filter(is_ready).collect();
-        let has_successor = |old: &Member| {
-            successors.iter().any(|successor| successor.replaces == Some(old.droplet.id))
-        };
-
-        let is_base_settled =
-            !self.needs_lasting_clone() || observation.base_member().is_some_and(has_successor);
-        if self.is_at_canary()
-            || !is_base_settled
-            || !self.outdated().into_iter().all(has_successor)
-        {
-            return false;
-        }
-        // The verdict on the canary is stored.
-        if successors.is_empty() || self.is_round_of_canary() {
-            return true;
-        }
-        successors.iter().all(|clone| passed_checks(clone, observation) >= CHECKS)
-            && self.were_responses_fine_once()
-    }
-
-    /// Returns true if the newest droplets have had enough samples without a doubt, at any time.
-    fn were_responses_fine_once(&self) -> bool {
-        let Some(trial) = &self.observation.trial else { return false };
-        let baseline = Baseline::new(trial, self);
-        let before_joining = trial.since.len() - since_joining(&trial.since, trial).len();
-
-        let mut ends = before_joining + self.samples_needed()..=trial.since.len();
-        ends.any(|end| {
-            let so_far = &trial.since[..end];
-            matches!(
-                self.weigh(so_far, so_far[end - 1].at, trial, &baseline),
-                ResponseVerdict::Fine
-            )
-        })
+    /// Returns true once the last old droplet has left. What happens afterwards is for a person to
+    /// judge.
+    fn has_replaced_all(&self) -> bool {
+        let awaits_handover = |clone: &Member| !clone.is_unfinished() && self.has_target(clone);
+        !self.is_at_canary()
+            && !self.needs_lasting_clone()
+            && self.outdated().is_empty()
+            && !self.observation.replacements().any(awaits_handover)
     }
 
     /// Returns true if only the CPU usage can tell whether some responses speak against the version.

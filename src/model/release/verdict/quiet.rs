@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS};
-use crate::model::cluster::{ReleaseFailure, Responses};
+use crate::model::cluster::{FEW_ERRORS, ReleaseFailure, Responses};
 
 /// The counts are derived from rates, so a whole error can arrive as a little less than one.
 const ONE_ERROR: f64 = 0.9;
@@ -13,7 +13,7 @@ const ONE_ERROR: f64 = 0.9;
 /// Errors of at least this share of the new droplets' requests are worth waiting for more.
 const SUSPICIOUS_SHARE: f64 = 0.2;
 
-/// Errors of at least this share reject the version, if they keep coming.
+/// Errors of at least this share reject the version if they keep coming, even if they are few.
 const BROKEN_SHARE: f64 = 0.5;
 
 pub(super) struct ScatteredErrors {
@@ -49,15 +49,19 @@ impl ScatteredErrors {
     }
 
     pub fn are_suspicious(&self) -> bool {
-        self.additional >= self.requests_to_new_droplets * SUSPICIOUS_SHARE
+        let are_repeated = self.samples_with_errors > 1 && self.are_beyond_chance();
+        are_repeated || self.additional >= self.requests_to_new_droplets * SUSPICIOUS_SHARE
     }
 
     /// Returns true if the errors reject the version. They must come from several samples, because
     /// one visitor can cause several errors at once.
     pub fn are_conclusive(&self) -> bool {
+        let enough = FEW_ERRORS.min(self.requests_to_new_droplets * BROKEN_SHARE);
+        self.samples_with_errors >= CHECKS && self.are_beyond_chance() && self.additional >= enough
+    }
+
+    fn are_beyond_chance(&self) -> bool {
         let by_chance = DEVIATIONS * self.usual.sqrt();
-        self.samples_with_errors >= CHECKS
-            && self.additional >= by_chance.max(CHECKS as f64 * ONE_ERROR)
-            && self.additional >= self.requests_to_new_droplets * BROKEN_SHARE
+        self.additional >= by_chance.max(CHECKS as f64 * ONE_ERROR)
     }
 }

@@ -3,6 +3,7 @@
 //! their share of the traffic.
 
 mod load;
+mod updated_base;
 mod usual;
 
 pub(super) use load::load_of;
@@ -106,6 +107,8 @@ impl<'a> Baseline<'a> {
             unqueued.latest.clear();
             baseline.errors_before_overload =
                 unqueued.usual(|step| Some(step.error_share()), chance_of_share);
+        } else if let Some(earlier) = samples.before_update_of_base(rollout) {
+            baseline.errors = earlier.usual(|step| Some(step.error_share()), chance_of_share);
         }
         baseline
     }
@@ -135,18 +138,25 @@ impl<'a> Baseline<'a> {
 
     /// Like [`Self::compare`], but errors above `max_errors` only count if they have risen.
     pub fn deterioration(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
-        let sum = Responses::sum(steps)?;
-        let usual = self.errors.unwrap_or_default();
-        if self.have_errors_risen(&sum, usual) {
-            return Some(ReleaseFailure::Errors { before: usual.level, since: sum.error_share() });
+        if let Some(failure) = self.rise_of_errors(steps) {
+            return Some(failure);
         }
 
+        let sum = Responses::sum(steps)?;
         let traffic = self.traffic(sum.successes() / steps.len() as f64);
         if let Some(failure) = self.check_client_errors(&sum, traffic) {
             return Some(failure);
         }
         let loads = steps.iter().map(|step| load_of(step, self.observation));
         self.check_time(&sum, traffic, quantile(loads, 50)?)
+    }
+
+    /// Returns the server errors of these samples, if they are clearly more than before.
+    pub fn rise_of_errors(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
+        let sum = Responses::sum(steps)?;
+        let usual = self.errors.unwrap_or_default();
+        self.have_errors_risen(&sum, usual)
+            .then(|| ReleaseFailure::Errors { before: usual.level, since: sum.error_share() })
     }
 
     pub fn has_more_errors(&self, steps: &[Responses]) -> bool {

@@ -34,9 +34,9 @@ pub(super) struct EarlierSamples {
     /// The last samples before the new version served.
     pub latest: Vec<Responses>,
     /// The last samples since the new version serves.
-    now: Vec<Responses>,
+    pub now: Vec<Responses>,
     /// The share of the traffic that the old droplets get.
-    old_share: f64,
+    pub old_share: f64,
 }
 
 impl EarlierSamples {

@@ -1,0 +1,75 @@
+//! A base droplet that is updated while it serves causes the errors of its version before the release
+//! starts. Those errors must not become the baseline for the canary of the same version.
+
+use jiff::Timestamp;
+
+use super::usual::{EarlierSamples, LEVEL_SAMPLES, usual_errors_below};
+use crate::model::cluster::{Responses, last};
+use crate::model::release::Rollout;
+use crate::model::release::verdict::CHECKS;
+
+/// Errors that began up to this many steps before a snapshot may be those of its update.
+const UPDATE_STEPS: u32 = 5;
+
+/// Errors have not fallen while they keep this part of their rise.
+const STILL_LEVEL: f64 = 0.75;
+
+impl EarlierSamples {
+    /// Returns the samples before a recent rise in errors, if the canary confirms that its version has
+    /// caused that rise on the base droplet.
+    pub(super) fn before_update_of_base(&self, rollout: &Rollout<'_>) -> Option<Self> {
+        let earliest =
+            served_snapshot_at(rollout)? - rollout.spec.timing.metrics_step * UPDATE_STEPS;
+        let (before, since) = self.calm.split_at(self.start_of_rise(earliest)?);
+        let began_before_release = since.first()?.at <= rollout.record.at;
+        if !began_before_release || !self.is_rise_confirmed(before, since)? {
+            return None;
+        }
+
+        Some(Self {
+            calm: before.to_vec(),
+            latest: last(before, CHECKS).to_vec(),
+            now: self.now.clone(),
+            old_share: self.old_share,
+        })
+    }
+
+    /// Returns the index from which all samples have unusual errors, unless those began before
+    /// `earliest`.
+    fn start_of_rise(&self, earliest: Timestamp) -> Option<usize> {
+        let is_start = |index: usize| {
+            let (before, since) = self.calm.split_at(index);
+            since.iter().all(|sample| usual_errors_below(sample, before).is_some())
+        };
+        let first = self.calm.partition_point(|sample| sample.at < earliest).max(CHECKS);
+        let start = (first..self.calm.len()).find(|index| is_start(*index))?;
+
+        let (previous, earlier) = self.calm[..start].split_last()?;
+        let is_older = start == first && usual_errors_below(previous, earlier).is_some();
+        if is_older { None } else { Some(start) }
+    }
+
+    /// A canary with the same version adds its own errors, whereas an incident stays level. Beside a
+    /// single droplet, both stay level. Errors that fall are those that a hotfix ends.
+    fn is_rise_confirmed(&self, before: &[Responses], since: &[Responses]) -> Option<bool> {
+        let usual = Responses::sum(last(before, LEVEL_SAMPLES))?.error_share();
+        let peak = since.iter().map(Responses::error_share).fold(0.0, f64::max) - usual;
+        let rise = Responses::sum(last(since, CHECKS))?.error_share() - usual;
+        let rise_with_canary = Responses::sum(&self.now)?.error_share() - usual;
+
+        // Two droplets with the version share the requests with one more droplet than one did.
+        let expected_growth = 2.0 * self.old_share;
+        let least_growth =
+            if expected_growth > 1.0 { expected_growth.midpoint(1.0) } else { STILL_LEVEL };
+        Some(rise >= peak / 2.0 && rise_with_canary >= rise * least_growth)
+    }
+}
+
+/// Returns when the canary's snapshot was taken, if the base droplet serves the same version.
+fn served_snapshot_at(rollout: &Rollout<'_>) -> Option<Timestamp> {
+    let observation = rollout.observation;
+    let image = observation.image(rollout.target().image)?;
+    let is_served =
+        observation.base_member()?.is_in_rotation() && observation.base_image() == Some(image.id);
+    if is_served && rollout.is_at_canary() { image.created_at } else { None }
+}
