@@ -12,8 +12,9 @@ use crate::control::scaling::{
 };
 use crate::control::worker::ClusterController;
 use crate::model::cluster::{
-    ClusterSpec, MAX_NEW_DROPLETS, Observation, round_estimate, short_list,
+    ClusterSpec, MAX_NEW_DROPLETS, Nonce, Observation, round_estimate, short_list,
 };
+use crate::util::text::capitalize;
 
 pub const REPAIR: &str = "Repair";
 
@@ -72,15 +73,18 @@ pub fn end_of(outcome: Option<&Outcome>) -> StepEnd {
     }
 }
 
-/// Returns a reporter that changes the running step, or else prints each phase to standard error.
+/// Returns a reporter that changes the running step, or else prints to standard error: each phase on a
+/// terminal, and each wait in a pipe.
 pub fn reporter(console: Console) -> Reporter {
     let shown = Mutex::new(Shown::default());
     Arc::new(move |state: &OperationState| {
         let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
         if console.has_board() {
             console.board(|board| shown.update(board, state));
-        } else {
+        } else if console.shows_progress() {
             shown.print(state, console);
+        } else {
+            shown.print_waits(state, console);
         }
     })
 }
@@ -89,6 +93,8 @@ pub fn reporter(console: Console) -> Reporter {
 struct Shown {
     /// The phase and the note that were printed last, by the position of the droplet.
     printed: BTreeMap<usize, (Phase, Option<String>)>,
+    /// The waits that were printed, with their notes. A wait of several droplets is printed once.
+    waits: BTreeSet<(Nonce, Phase, Option<String>)>,
     /// The droplets that are done, also in earlier operations of the step.
     done: BTreeSet<String>,
     /// The step that `done` is about.
@@ -149,6 +155,32 @@ impl Shown {
                 self.printed.insert(index, progress);
                 console.progress(&safe(&describe_phase(state, clone, phase), console.style));
             }
+        }
+    }
+
+    fn print_waits(&mut self, state: &OperationState, console: Console) {
+        for clone in &state.clones {
+            let Some(phase) = clone.current() else { continue };
+            let is_wait = matches!(
+                phase.phase,
+                Phase::Boot | Phase::Health | Phase::Drain | Phase::Shutdown | Phase::Command
+            );
+            if phase.note.is_none() && !is_wait {
+                continue;
+            }
+            if !self.waits.insert((state.nonce.clone(), phase.phase, phase.note.clone())) {
+                continue;
+            }
+
+            let text = match (&phase.note, &clone.name) {
+                (Some(note), Some(name)) => format!("{name}: {note}"),
+                (Some(note), None) => capitalize(note),
+                (None, _) => {
+                    let names = short_list(&state.names(), |name| *name);
+                    format!("{names}: {}", state.describe(phase.phase))
+                }
+            };
+            console.status(&safe(&text, console.style));
         }
     }
 }

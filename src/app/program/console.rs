@@ -472,9 +472,13 @@ impl Console {
 
     /// Prints progress, if standard error is a terminal.
     pub fn progress(self, text: &str) {
-        if self.messages == Messages::Progress {
+        if self.shows_progress() {
             self.status(text);
         }
+    }
+
+    pub(crate) fn shows_progress(self) -> bool {
+        self.messages == Messages::Progress
     }
 
     pub fn warn(self, text: &str) {

@@ -68,9 +68,6 @@ pub async fn wait_for_health(
     let since = work.run.cloud.clock().now();
     let wait = HealthWait { work, balancer, droplet, observation, results, since };
 
-    if wait.needs_new_results() {
-        work.note("waiting for a new result of the health check");
-    }
     let mut reading = wait.poll(timing.health_known(), meanwhile, |_| false).await?;
     if reading.is_open() {
         work.note("waiting for later results of the load balancer");
