@@ -10,7 +10,7 @@
 //! | `confirmation`, `health` | the wait until the load balancer has a new clone, and until a droplet passes its check |
 //! | `responses` | the wait that follows for a command, if server errors have risen |
 //! | `prepare`, `check`, `first_login` | `clone.prepare`, `clone.check`, and what they wait for |
-//! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
+//! | `outside`, `power`, `rebooting`, `recheck` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;
 mod check;
@@ -30,6 +30,7 @@ mod ownership;
 pub mod power;
 mod prepare;
 pub mod rebooting;
+pub mod recheck;
 pub mod responses;
 
 pub use form::Form;

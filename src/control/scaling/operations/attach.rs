@@ -4,16 +4,16 @@
 use futures::future::join_all;
 
 use crate::control::scaling::droplet::health::HealthResults;
-use crate::control::scaling::droplet::outside;
 use crate::control::scaling::droplet::responses::watch_responses;
+use crate::control::scaling::droplet::{outside, recheck};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
-use crate::control::scaling::run::{Meanwhile, Run};
-use crate::control::scaling::{Change, Occasion, Plan};
+use crate::control::scaling::run::{DropletWork, Meanwhile, Run};
+use crate::control::scaling::{Change, Occasion, Origin, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
-    Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, short_list,
+    Membership, Observation, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, short_list,
 };
 use crate::model::findings::attach_command;
 use crate::model::policy::{NotChanged, Refusal, Warnings};
@@ -141,9 +141,7 @@ impl Run {
             if let Err(error) = attached {
                 return work.end(Err(error));
             }
-            let results = HealthResults::FromNow;
-            let back =
-                outside::wait_until_back(work, observation, member, results, Meanwhile::Unlock);
+            let back = Box::pin(wait_until_working(work, member, observation));
             back.await.or_else(|error| work.end(Err(error)))
         });
         let mut results = join_all(waits).await;
@@ -160,4 +158,20 @@ impl Run {
         }
         Ok(results)
     }
+}
+
+async fn wait_until_working(
+    work: &DropletWork<'_>,
+    member: &Member,
+    observation: &Observation,
+) -> DropletResult {
+    let results = HealthResults::FromNow;
+    let done =
+        outside::wait_until_back(work, observation, member, results, Meanwhile::Unlock).await?;
+    // A key does not wait for that, because the interface shows the errors anyway.
+    let is_command = matches!(work.run.operation.origin, Origin::Command { .. });
+    if is_command && member.role == Role::Clone {
+        recheck::after_return(work, &member.droplet, observation).await?;
+    }
+    Ok(done)
 }

@@ -9,6 +9,7 @@
 
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::rebooting::{self, Comeback};
+use crate::control::scaling::droplet::recheck::Recheck;
 use crate::control::scaling::droplet::responses::watch_responses;
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;
@@ -187,7 +188,7 @@ impl Run {
         self.work_on_one(async |work, observation, member| {
             let droplet = &member.droplet;
             let result = if is_in_service(member, observation) {
-                reboot_in_service(work, droplet, method, results, observation).await
+                reboot_in_service(work, member, method, results, observation).await
             } else {
                 reboot_outside(work, droplet, method).await
             };
@@ -223,11 +224,19 @@ async fn reboot_outside(
 
 async fn reboot_in_service(
     work: &DropletWork<'_>,
-    droplet: &Droplet,
+    member: &Member,
     method: RebootMethod,
     results: HealthResults,
     observation: &Observation,
 ) -> DropletResult {
+    let droplet = &member.droplet;
+    let form = Form::of(&work.run.spec);
+    // A queue worker is checked after any reboot, because it takes jobs as soon as it has booted.
+    let recheck = match (form, results) {
+        (Form::Balancer, HealthResults::Proof) => Recheck::before_step(work, droplet).await,
+        _ => Recheck::None,
+    };
+
     if let Err(stop) = take_out_and_reboot(work, droplet, method, observation).await {
         if work.is_deleted(droplet.id) {
             return Err(stop);
@@ -240,18 +249,28 @@ async fn reboot_in_service(
         };
     }
 
+    // If the droplet is not on, `bring_back` tries again, and explains a failure.
+    if recheck != Recheck::None && matches!(power::ensure_on(work, droplet.id).await, Ok(Some(_))) {
+        recheck.before_return(work, member, observation, rebooting::tags(form)).await?;
+    }
+
     let comeback = Comeback::Booted(REBOOTED, results);
     match rebooting::bring_back(work, droplet, comeback).await {
         Ok(done) if done.is(REBOOTED) => {
             Ok(done.and(watch_responses(work, droplet.id, observation, Occasion::Reboot).await?))
         }
-        Ok(left_alone) => Err(failure_after_reboot(&left_alone.text())),
-        Err(stop) => Err(failure_after_reboot(&stop.text()).with_cause_of(&stop)),
+        Ok(left_alone) => Err(failure_after_reboot(FailureClass::Changed, &left_alone.text())),
+        Err(stop) if stop.has_class(FailureClass::Health) => {
+            Err(failure_after_reboot(FailureClass::Health, &stop.text()).with_cause_of(&stop))
+        }
+        Err(stop) => {
+            Err(failure_after_reboot(FailureClass::Changed, &stop.text()).with_cause_of(&stop))
+        }
     }
 }
 
-fn failure_after_reboot(problem: &str) -> OperationError {
-    OperationError::failed(FailureClass::Changed, "the reboot has ended").and(problem)
+fn failure_after_reboot(class: FailureClass, problem: &str) -> OperationError {
+    OperationError::failed(class, "the reboot has ended").and(problem)
 }
 
 async fn take_out_and_reboot(

@@ -9,6 +9,7 @@ use futures::future::{self, BoxFuture};
 
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside::{self, STAYED_OUT};
+use crate::control::scaling::droplet::recheck::Recheck;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
@@ -90,7 +91,9 @@ async fn roll(
     let name = &member.droplet.name;
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     let was_attached = balancer.sends_to(&member.droplet);
+    let mut recheck = Recheck::None;
     if was_attached {
+        recheck = Recheck::before_step(work, &member.droplet).await;
         outside::start_rolling(work, balancer, id).await?;
     }
 
@@ -111,6 +114,7 @@ async fn roll(
     if !was_attached {
         return Ok(Done::new(name, STAYED_OUT));
     }
+    recheck.before_return(work, member, observation, &[ROLLING_TAG]).await?;
     let done = outside::end_rolling(work, member, HealthResults::Proof).await?;
     // A remark means that the droplet is not known to serve again.
     if done.has_remark() {
