@@ -18,16 +18,16 @@ use super::reboot::{assert_failed, text};
 use crate::release::driver::MINUTE;
 use crate::sample::sample;
 
-const RESPONSES: RequestKind = RequestKind::BalancerMetric(LoadBalancerSeries::Responses);
-const ROSE: &str = "server errors rose from 0.0% to ";
+pub const RESPONSES: RequestKind = RequestKind::BalancerMetric(LoadBalancerSeries::Responses);
+pub const ROSE: &str = "server errors rose from 0.0% to ";
 
 /// Four calm droplets, with a sample every two minutes.
-async fn site() -> Bench {
+pub async fn site() -> Bench {
     busy_cluster(4, 20.0, "").await
 }
 
 #[track_caller]
-fn reason(end: &Result<(), ReleaseError>) -> &str {
+pub fn reason(end: &Result<(), ReleaseError>) -> &str {
     match end {
         Err(ReleaseError::Blocked(why)) => why,
         other => panic!("{other:?}"),
@@ -35,17 +35,17 @@ fn reason(end: &Result<(), ReleaseError>) -> &str {
 }
 
 impl Bench {
-    fn id_of(&self, name: &str) -> DropletId {
+    pub fn id_of(&self, name: &str) -> DropletId {
         DropletId(self.by_hand(name, |_, id| id))
     }
 
-    fn has_lock(&self) -> bool {
+    pub fn has_lock(&self) -> bool {
         self.traces().iter().any(|tag| tag.starts_with("dropscale:claim:"))
     }
 
     /// Runs a series on the clones and the base droplet. From the step `bad_from` on, the update
     /// breaks its droplet. Also returns how many droplets have got it.
-    async fn update(
+    pub async fn update(
         &self,
         batch_size: usize,
         bad_from: usize,
@@ -67,13 +67,22 @@ impl Bench {
     }
 
     /// Returns once a tenth of the last sample that can be read are errors, and a command has seen that.
-    async fn wait_for_errors(&self) {
+    pub async fn wait_for_errors(&self) {
         let failed = || self.world.with(|world| world.totals().failed_requests);
         let before = failed();
         while failed() < before + 1.0 {
             sleep(Duration::from_secs(1)).await;
         }
         sleep(MINUTE * 7 / 2).await;
+    }
+
+    /// Returns as soon as an operation has taken the lock and released it again.
+    pub async fn wait_for_end_of_step(&self) {
+        for is_locked in [true, false] {
+            while self.has_lock() != is_locked {
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
     }
 
     /// Takes web001 out of service, so that this change can put it back.
@@ -97,7 +106,7 @@ impl Bench {
         self.world.with(|world| world.set_errors(id, true));
     }
 
-    async fn command(&self, change: Change) -> OperationState {
+    pub async fn command(&self, change: Change) -> OperationState {
         Box::pin(self.controller().request(change)).await.unwrap()
     }
 
@@ -108,7 +117,7 @@ impl Bench {
     }
 
     /// Replaces web001. Returns the end, and the names of the clones afterwards.
-    async fn replace_first(&self) -> (Result<(), ReleaseError>, Vec<String>) {
+    pub async fn replace_first(&self) -> (Result<(), ReleaseError>, Vec<String>) {
         let clone = self.look().await.droplet(self.id_of("web001")).unwrap().clone();
         let mut replacement = Replacement::new(clone, false);
         let mut controller = self.controller();
@@ -196,8 +205,54 @@ async fn taking_the_suspect_out_is_no_all_clear() {
         bench.command(Change::Detach(bench.id_of("web001"))).await
     };
     let ((end, updated), _) = tokio::join!(bench.update(1, 0), take_out);
-    assert!(reason(&end).starts_with("web001 was taken out or removed"), "{end:?}");
+    assert!(reason(&end).ends_with("after web001 returned. web001 was taken out"), "{end:?}");
     assert_eq!(updated, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_series_says_where_each_suspect_is() {
+    for (delete, place) in sample(2, [(false, "taken out"), (true, "removed")]) {
+        let bench = site().await;
+        let act = async {
+            bench.wait_for_errors().await;
+            bench.by_hand(
+                "web001",
+                if delete { World::delete_by_hand } else { World::detach_by_hand },
+            );
+        };
+        let ((end, _), ()) = tokio::join!(bench.update(2, 0), act);
+        let ending = format!(
+            "after web001, web002 returned. web001 was {place}. web002 still gets requests. To take \
+             it out, run `dropscale detach {}`",
+            bench.id_of("web002")
+        );
+        assert!(reason(&end).ends_with(&ending), "{end:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_skips_a_droplet_that_is_removed_before_errors_have_risen() {
+    // If the update is bad, the second droplet has to get the further sample of the first one.
+    for (bad_from, expected_updates) in sample(2, [(9, 4), (1, 2)]) {
+        let bench = site().await;
+        let remove = async {
+            bench.wait_for_end_of_step().await;
+            bench.by_hand("web001", World::delete_by_hand);
+        };
+        let ((end, updated), ()) = tokio::join!(bench.update(1, bad_from), remove);
+        assert_eq!((end.is_ok(), updated), (bad_from == 9, expected_updates), "{end:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_does_not_skip_a_droplet_that_a_person_takes_out() {
+    let bench = site().await;
+    let take_out = async {
+        bench.wait_for_end_of_step().await;
+        bench.by_hand("web001", World::detach_by_hand);
+    };
+    let ((end, updated), ()) = tokio::join!(bench.update(1, 9), take_out);
+    assert!(format!("{end:?}").contains("web001 was taken out") && updated == 1, "{end:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -208,12 +263,12 @@ async fn a_suspect_that_goes_on_to_fail_its_check_is_no_all_clear() {
         bench.by_hand(name, |world, id| world.set_unhealthy(id, true));
     };
     let ((end, updated), ()) = tokio::join!(bench.update(1, 0), crash(&bench, "web001"));
-    assert!(reason(&end).starts_with("web001 no longer passes its health check"), "{end:?}");
+    assert!(reason(&end).ends_with("web001 no longer passes its health check"), "{end:?}");
     assert_eq!(updated, 1);
 
     let bench = site_with_stale_snapshot().await;
     let ((end, names), ()) = tokio::join!(bench.replace_first(), crash(&bench, "web004"));
-    assert!(reason(&end).starts_with("web004 no longer passes"), "{end:?}");
+    assert!(reason(&end).ends_with("web004 no longer passes its health check"), "{end:?}");
     assert_eq!(names, ["web001", "web002", "web003", "web004"]);
 }
 
@@ -282,7 +337,7 @@ async fn a_command_for_a_sound_droplet_is_as_quick_as_a_key_for_a_broken_one() {
 }
 
 /// Four droplets, whose snapshot makes clones that fail every request.
-async fn site_with_stale_snapshot() -> Bench {
+pub async fn site_with_stale_snapshot() -> Bench {
     busy_cluster(4, 20.0, "[[workload.troubles]]\nkind = 'outdated_snapshot'\nfrom = '1m'").await
 }
 
@@ -325,7 +380,7 @@ async fn a_replacement_keeps_the_old_clone_if_the_new_one_is_deleted_meanwhile()
         bench.by_hand("web004", World::delete_by_hand);
     };
     let ((end, names), ()) = tokio::join!(bench.replace_first(), delete);
-    assert!(reason(&end).starts_with("web004 was taken out or removed"), "{end:?}");
+    assert!(reason(&end).ends_with("after web004 joined. web004 was removed"), "{end:?}");
     assert_eq!(names, ["web001", "web002", "web003"]);
 }
 

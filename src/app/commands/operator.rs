@@ -14,11 +14,12 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::{ABANDONED, Signals};
 use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
-    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter,
+    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter, ServerErrors,
 };
 use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Observation};
 use crate::util::message::Message;
+use crate::util::text::capitalize;
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
 const STOPPED_ADDITION: &str =
@@ -37,6 +38,8 @@ pub struct Operator<'a> {
     pub signals: Signals,
     /// The first clone that was created.
     pub created: watch::Sender<Option<CreatedClone>>,
+    /// What the responses have shown since the command's droplets got requests.
+    pub server_errors: ServerErrors,
     /// The cluster as it was last known.
     observation: Option<Arc<Observation>>,
     /// Whether the last operation has failed because of the token.
@@ -61,6 +64,7 @@ impl<'a> Operator<'a> {
             controller,
             signals: Signals::listen()?,
             created: watch::Sender::new(None),
+            server_errors: ServerErrors::default(),
             observation: None,
             was_denied: false,
             has_kept_clone: false,
@@ -110,6 +114,24 @@ impl<'a> Operator<'a> {
         self.say(&format!("{}. {advice}", outcome(state)));
         let stopped = if state.has_unconfirmed() { STOPPED_ADDITION } else { STOPPED_CREATION };
         self.drive(None, stopped, async |driver| driver.finish_addition(state).await).await
+    }
+
+    /// Adds to the outcome of a successful addition that server errors have risen, if they have.
+    pub async fn note_rise_in_errors(&mut self, state: &mut OperationState) -> Result<(), Failure> {
+        let mut message = self.message(outcome(state));
+        let known = self.observation.clone();
+        let find = async |driver: &mut Driver<'_>| Ok(driver.find_rise_with_addition(state).await);
+        if let Some(rise) = self.drive(known.as_ref(), ABANDONED, find).await? {
+            message = message.and_clause(rise);
+            state.outcome = Some(Outcome::Done(message.to_string()));
+        }
+        self.last_result = Some(message);
+        Ok(())
+    }
+
+    /// Returns a sentence for the result if the responses were missing.
+    pub fn describe_unknown_errors(&self) -> Option<String> {
+        self.server_errors.remark().map(capitalize)
     }
 
     /// Waits for the outcome of clones that other operations have requested.
@@ -268,6 +290,9 @@ impl<'a> Operator<'a> {
             .with_observation(known.cloned());
         let ended = self.signals.guard(Box::pin(work(&mut driver)), &stop, console).await;
         self.observation = driver.observation.take();
+        if let Some(errors) = driver.server_errors.take() {
+            self.server_errors = errors;
+        }
         let end = driver.last_end.take();
         self.was_denied = end.as_ref().is_some_and(|end| end.denial.is_some());
         self.has_kept_clone = end.as_ref().is_some_and(|end| end.has_kept_clone);

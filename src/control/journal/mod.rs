@@ -89,14 +89,14 @@ impl Journal {
         }
     }
 
-    /// Records that a confirmed change has not started and never will, as an operation that was
-    /// refused. Earlier versions can show that too.
-    pub(crate) fn cancelled(
+    /// Records an end that is not that of any operation, such as the cancellation of a confirmed change.
+    /// Its record looks like an operation without steps.
+    pub(crate) fn record_end(
         &self,
         kind: &OperationKind,
         droplet: Option<&Droplet>,
         nonce: &Nonce,
-        why: &str,
+        outcome: &Outcome,
     ) {
         let Some(writer) = &self.writer else { return };
         let record = Record {
@@ -108,8 +108,7 @@ impl Journal {
             droplet_name: droplet.map(|droplet| droplet.name.clone()),
             ..Record::new(self.clock.now(), &self.cluster, RecordKind::Ended)
         };
-        let text = format!("{} before it started: {why}", kind.describe_fate("cancelled"));
-        writer.write(record.outcome(&Outcome::Refused(text)));
+        writer.write(record.outcome(outcome));
     }
 
     /// Returns a callback that records the output of `clone.prepare` as a note.

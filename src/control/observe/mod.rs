@@ -32,6 +32,7 @@ use health::Checked;
 pub(crate) use health::grade::Grade;
 use health::own_check::OwnChecks;
 use jiff::Timestamp;
+pub(crate) use metrics::counts::Counts;
 use metrics::memory::MemoryTotals;
 pub use metrics::samples::Samples;
 pub(crate) use past::imbalance::Imbalance;

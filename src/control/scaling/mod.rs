@@ -57,7 +57,7 @@ pub(crate) use replacement::{
 };
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
-pub(crate) use response_watch::{Occasion, Reading, ResponseWatch};
+pub(crate) use response_watch::{Occasion, Reading, ResponseWatch, ServerErrors};
 pub(crate) use result::{HOW_TO_CHECK, OperationEnd, OperationError, Outdated};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;

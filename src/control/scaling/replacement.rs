@@ -232,7 +232,7 @@ impl ReplacementPlan {
                 hooks.push(", plus `clone.prepare`");
             }
         }
-        let has_responses = observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+        let has_responses = observation.counts_responses();
         if self.order == ReplacementOrder::AddFirst && has_responses && !self.ends_protection {
             usual += spec.timing.metrics_step;
         }

@@ -1,6 +1,6 @@
 //! The results of an operation: one for each droplet, and their summary.
 
-use super::{OperationState, Outcome};
+use super::{OperationState, Outcome, ServerErrors};
 use crate::control::observe::ReadError;
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass};
@@ -270,12 +270,19 @@ pub(crate) struct OperationEnd {
     pub has_kept_clone: bool,
     /// Whether the operation handed its clones over to free the lock, and not because they were slow.
     pub was_preempted: bool,
+    /// What the responses have shown, if the operation has read them.
+    pub server_errors: Option<ServerErrors>,
 }
 
 impl OperationEnd {
     /// Returns true if the operation did not start, because another one had the lock.
     pub fn was_locked_out(&self) -> bool {
         matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
+    }
+
+    /// Returns true if a droplet has failed its health check or `clone.check`.
+    pub fn has_failed_check(&self) -> bool {
+        self.errors.iter().any(|error| error.has_class(FailureClass::Health))
     }
 
     /// Returns true if nothing has gone wrong, but a person has taken back a removal.

@@ -151,6 +151,7 @@ impl ClusterScaler {
             failures: Mutex::default(),
             ignored_error: Mutex::default(),
             interruption: Mutex::default(),
+            server_errors: Mutex::default(),
             state: Mutex::new(state),
             report,
             record_output: self.record_output.clone(),
@@ -182,6 +183,7 @@ impl ClusterScaler {
         }
         OperationEnd {
             has_judged: run.has_judged.load(Ordering::Relaxed),
+            server_errors: lock(&run.server_errors).take(),
             was_preempted: run.preemption.has_begun(),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),

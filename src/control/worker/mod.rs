@@ -33,6 +33,7 @@ pub(crate) use controller::evaluation::Decided;
 pub(crate) use controller::evaluation::Evaluation;
 pub(crate) use controller::presence::Autoscaling;
 #[doc(hidden)]
+pub(crate) use driver::reboots::Damage;
 pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};
 #[doc(hidden)]

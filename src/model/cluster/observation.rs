@@ -204,6 +204,11 @@ impl Observation {
         self.base_member().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
+    /// Returns true if the cluster has a load balancer that counts requests and responses.
+    pub fn counts_responses(&self) -> bool {
+        self.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
+    }
+
     /// Returns the load balancer, or why there is none.
     pub fn require_load_balancer(&self, spec: &ClusterSpec) -> Result<&LoadBalancer, Problem> {
         if !spec.has_load_balancer() && self.load_balancer.is_none() {

@@ -2,7 +2,8 @@
 //! checks never reach the application, so only the load balancer's responses show a bad update.
 //!
 //! The responses are counted for all droplets together. A rise therefore only counts if it lasts, and
-//! if neither a warm-up nor a rush explains it.
+//! if neither a warm-up nor a rush explains it. The test of a new clone is stricter, because a deletion
+//! follows it: it only passes once the errors are as low as before.
 
 use crate::model::cluster::{FEW_ERRORS, Responses, last};
 use crate::model::policy::evidence::diagnosis::{
@@ -10,6 +11,18 @@ use crate::model::policy::evidence::diagnosis::{
 };
 use crate::model::release::usual_errors_below;
 use crate::model::release::verdict::CHECKS;
+
+/// For how many samples the test of a new clone waits while its errors keep falling.
+const LONGEST_WARM_UP_SAMPLES: usize = 10;
+
+/// Which explanations of a rise in errors let a command go on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Excuses {
+    None,
+    WarmUpOrRush,
+    /// Also an overload that has grown, because the command only adds capacity, which is its cure.
+    AlsoOverload,
+}
 
 /// The responses around the moment at which the first droplet of a command got requests.
 #[derive(Debug, Clone, Copy)]
@@ -21,8 +34,7 @@ pub(crate) struct ResponseSamples<'a> {
     pub judged: usize,
     /// How many droplets share the requests.
     pub droplets: usize,
-    /// Whether the command only adds capacity, which is the cure for an overload.
-    pub may_be_cure: bool,
+    pub excuses: Excuses,
 }
 
 /// The shares of server errors, from 0 to 1.
@@ -43,20 +55,43 @@ pub(crate) enum ErrorRise {
 impl ResponseSamples<'_> {
     pub fn find_rise(&self) -> ErrorRise {
         let Some((newest, earlier)) = self.since.split_last() else { return ErrorRise::None };
-        if !self.has_risen(newest) || self.is_falling(newest, earlier) || self.is_rush(newest) {
+        let rise_in = |sample: &Responses| ErrorShares {
+            before: self.share_before(),
+            since: sample.error_share(),
+        };
+        if !self.has_risen(newest) {
+            // One good sample after a rise can be a droplet that was down for a moment.
+            if self.excuses == Excuses::None
+                && let Some(previous) = earlier.last()
+                && self.has_risen(previous)
+            {
+                return ErrorRise::Open(rise_in(previous));
+            }
             return ErrorRise::None;
         }
-        if self.may_be_cure && self.has_overload_grown(newest) {
+        if self.is_excused(newest, earlier) {
             return ErrorRise::None;
         }
 
-        let shares = ErrorShares { before: self.share_before(), since: newest.error_share() };
+        let shares = rise_in(newest);
+        let may_warm_up = self.is_falling(newest, earlier) && self.judged < LONGEST_WARM_UP_SAMPLES;
         // The first sample may only cover a moment with the droplet, so it is none of the checks.
-        if self.judged <= CHECKS {
+        if self.judged <= CHECKS || may_warm_up {
             return ErrorRise::Open(shares);
         }
         let errors: f64 = last(self.since, self.judged).iter().map(|it| it.server_errors).sum();
         if errors >= FEW_ERRORS { ErrorRise::Lasting(shares) } else { ErrorRise::None }
+    }
+
+    /// Returns the errors of the newest sample if they have risen, whatever explains that.
+    pub fn newest_rise(&self) -> Option<ErrorShares> {
+        let newest = self.since.last().filter(|sample| self.has_risen(sample))?;
+        Some(ErrorShares { before: self.share_before(), since: newest.error_share() })
+    }
+
+    /// Returns true if requests were failing before, or if there are clearly more of them now.
+    pub fn may_be_overloaded(&self) -> bool {
+        self.were_requests_failing() || self.since.last().is_some_and(|it| self.has_grown(it))
     }
 
     /// Returns true if a sample has unusually many errors, and more than each recent one had.
@@ -73,6 +108,17 @@ impl ResponseSamples<'_> {
         recent_peak(self.before, Responses::error_share)
     }
 
+    fn is_excused(&self, newest: &Responses, earlier: &[Responses]) -> bool {
+        let is_warm_up_or_rush = self.is_falling(newest, earlier) || self.is_rush(newest);
+        match self.excuses {
+            Excuses::None => false,
+            Excuses::WarmUpOrRush => is_warm_up_or_rush,
+            Excuses::AlsoOverload => {
+                is_warm_up_or_rush || (self.were_requests_failing() && self.has_grown(newest))
+            }
+        }
+    }
+
     /// Returns true if the errors have fallen by half a droplet's share, or by half of their rise. A
     /// droplet is then warming up, or the command is ending an outage that had only just started.
     fn is_falling(&self, newest: &Responses, earlier: &[Responses]) -> bool {
@@ -87,9 +133,8 @@ impl ResponseSamples<'_> {
         newest.successes() > recent_peak(self.before, Responses::successes) * NOISE
     }
 
-    fn has_overload_grown(&self, newest: &Responses) -> bool {
-        self.were_requests_failing()
-            && newest.all > recent_peak(self.before, |sample| sample.all) * CLEARLY_MORE
+    fn has_grown(&self, newest: &Responses) -> bool {
+        newest.all > recent_peak(self.before, |sample| sample.all) * CLEARLY_MORE
     }
 }
 
@@ -112,72 +157,109 @@ mod tests {
     }
 
     /// Judges one of four droplets by all samples since its return.
-    fn find(before: &[(f64, f64)], since: &[(f64, f64)], may_be_cure: bool) -> ErrorRise {
+    fn find(before: &[(f64, f64)], since: &[(f64, f64)], excuses: Excuses) -> ErrorRise {
         let (before, since) = (&samples(before), &samples(since));
-        ResponseSamples { before, since, judged: since.len(), droplets: 4, may_be_cure }.find_rise()
+        ResponseSamples { before, since, judged: since.len(), droplets: 4, excuses }.find_rise()
     }
 
+    const SERIES: Excuses = Excuses::WarmUpOrRush;
+    const CURE: Excuses = Excuses::AlsoOverload;
     const CALM: [(f64, f64); 20] = [(4000.0, 0.0); 20];
     const BROKEN: (f64, f64) = (4000.0, 0.25);
 
     #[test]
     fn a_rise_lasts_after_three_further_samples() {
         let shares = ErrorShares { before: 0.0, since: 0.25 };
-        assert_eq!(find(&CALM, &[BROKEN; 3], false), ErrorRise::Open(shares));
-        assert_eq!(find(&CALM, &[BROKEN; 4], false), ErrorRise::Lasting(shares));
+        assert_eq!(find(&CALM, &[BROKEN; 3], SERIES), ErrorRise::Open(shares));
+        assert_eq!(find(&CALM, &[BROKEN; 4], SERIES), ErrorRise::Lasting(shares));
     }
 
     #[test]
     fn without_samples_on_both_sides_nothing_has_risen() {
-        assert_eq!(find(&CALM, &[], false), ErrorRise::None);
-        assert_eq!(find(&[], &[BROKEN; 4], false), ErrorRise::None);
+        assert_eq!(find(&CALM, &[], SERIES), ErrorRise::None);
+        assert_eq!(find(&[], &[BROKEN; 4], SERIES), ErrorRise::None);
     }
 
     #[test]
     fn errors_that_were_there_before_are_no_rise() {
-        assert_eq!(find(&[BROKEN; 20], &[BROKEN; 4], false), ErrorRise::None);
+        assert_eq!(find(&[BROKEN; 20], &[BROKEN; 4], SERIES), ErrorRise::None);
         let just_begun = [&CALM[..], &[BROKEN]].concat();
-        assert_eq!(find(&just_begun, &[BROKEN; 4], false), ErrorRise::None);
+        assert_eq!(find(&just_begun, &[BROKEN; 4], SERIES), ErrorRise::None);
     }
 
     #[test]
     fn errors_that_clearly_fall_are_no_rise() {
-        assert_eq!(find(&CALM, &[BROKEN, (4000.0, 0.1)], false), ErrorRise::None);
+        assert_eq!(find(&CALM, &[BROKEN, (4000.0, 0.1)], SERIES), ErrorRise::None);
         // Each restart repairs one of four droplets.
-        assert_eq!(find(&CALM, &[(4000.0, 1.0), (4000.0, 0.8)], false), ErrorRise::None);
-        assert_ne!(find(&CALM, &[BROKEN, (4000.0, 0.2)], false), ErrorRise::None);
+        assert_eq!(find(&CALM, &[(4000.0, 1.0), (4000.0, 0.8)], SERIES), ErrorRise::None);
+        assert_ne!(find(&CALM, &[BROKEN, (4000.0, 0.2)], SERIES), ErrorRise::None);
     }
 
     #[test]
     fn a_rush_explains_errors_but_retries_do_not() {
-        assert_eq!(find(&CALM, &[(8000.0, 0.25); 4], false), ErrorRise::None);
-        assert!(matches!(find(&CALM, &[(5000.0, 0.25); 4], false), ErrorRise::Lasting(_)));
+        assert_eq!(find(&CALM, &[(8000.0, 0.25); 4], SERIES), ErrorRise::None);
+        assert!(matches!(find(&CALM, &[(5000.0, 0.25); 4], SERIES), ErrorRise::Lasting(_)));
     }
 
     #[test]
     fn only_a_cure_is_excused_by_an_overload_that_has_grown() {
         let overloaded = [&CALM[..], &[(4400.0, 0.2)]].concat();
         let collapse = [(6000.0, 0.6); 4];
-        assert_eq!(find(&overloaded, &collapse, true), ErrorRise::None);
-        assert_ne!(find(&overloaded, &collapse, false), ErrorRise::None);
-        assert_ne!(find(&CALM, &collapse, true), ErrorRise::None);
+        assert_eq!(find(&overloaded, &collapse, CURE), ErrorRise::None);
+        assert_ne!(find(&overloaded, &collapse, SERIES), ErrorRise::None);
+        assert_ne!(find(&CALM, &collapse, CURE), ErrorRise::None);
     }
 
     #[test]
     fn a_few_errors_do_not_last() {
         let since = [(1.0, 1.0), (1.0, 1.0), (1.0, 1.0), (6.0, 1.0)];
-        assert!(matches!(find(&[(5.0, 0.0); 20], &since[3..], false), ErrorRise::Open(_)));
-        assert_eq!(find(&[(5.0, 0.0); 20], &since, false), ErrorRise::None);
+        assert!(matches!(find(&[(5.0, 0.0); 20], &since[3..], SERIES), ErrorRise::Open(_)));
+        assert_eq!(find(&[(5.0, 0.0); 20], &since, SERIES), ErrorRise::None);
+    }
+
+    #[test]
+    fn a_new_clone_is_not_excused_by_a_rush() {
+        let rise = find(&CALM, &[(8000.0, 0.25); 4], Excuses::None);
+        assert!(matches!(rise, ErrorRise::Lasting(_)));
+    }
+
+    #[test]
+    fn a_new_clone_has_time_to_warm_up_but_needs_two_good_samples() {
+        let since = [0.25, 0.2, 0.15, 0.1, 0.05, 0.0, 0.0].map(|share| (4000.0, share));
+        for length in 1..since.len() {
+            let rise = find(&CALM, &since[..length], Excuses::None);
+            assert!(matches!(rise, ErrorRise::Open(_)), "{length}");
+        }
+        assert_eq!(find(&CALM, &since, Excuses::None), ErrorRise::None);
     }
 
     proptest! {
+        #[test]
+        fn a_new_clone_never_passes_while_one_of_the_last_two_samples_has_risen(
+            mut since in prop::collection::vec((2000.0..9000.0, 0.0..1.0), 2..14),
+            from_end in 1..=2_usize,
+            share in 0.02..1.0,
+        ) {
+            let index = since.len() - from_end;
+            since[index].1 = share;
+            prop_assert_ne!(find(&CALM, &since, Excuses::None), ErrorRise::None);
+        }
+
+        #[test]
+        fn the_wait_for_a_new_clone_ends_unless_its_newest_sample_is_good(
+            since in prop::collection::vec((2000.0..9000.0, 0.02..1.0), LONGEST_WARM_UP_SAMPLES),
+        ) {
+            let has_ended = matches!(find(&CALM, &since, Excuses::None), ErrorRise::Lasting(_));
+            prop_assert!(has_ended);
+        }
+
         #[test]
         fn errors_never_rise_unless_they_exceed_each_recent_sample(
             before in prop::collection::vec((1.0..9000.0, 0.0..1.0), 1..12),
             mut since in prop::collection::vec((1.0..9000.0, 0.0..1.0), 1..8),
         ) {
             since.push((4000.0, before[before.len() - 1].1));
-            prop_assert_eq!(find(&before, &since, false), ErrorRise::None);
+            prop_assert_eq!(find(&before, &since, SERIES), ErrorRise::None);
         }
 
         #[test]
@@ -189,7 +271,7 @@ mod tests {
             let share = usual + (1.0 - usual) / droplets as f64;
             let before = &samples(&[(requests, usual); 20]);
             let since = &samples(&[(requests, share); 4]);
-            let samples = ResponseSamples { before, since, judged: 4, droplets, may_be_cure: true };
+            let samples = ResponseSamples { before, since, judged: 4, droplets, excuses: CURE };
             prop_assert!(matches!(samples.find_rise(), ErrorRise::Lasting(_)));
         }
     }

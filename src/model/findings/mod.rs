@@ -38,7 +38,7 @@ pub(crate) use check::{errors_finding, firewall_gaps};
 pub use check::{findings, other_limits};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use end::{describe_droplets_now, remind_of_clones};
-pub(crate) use error_rise::{ErrorRise, ErrorShares, ResponseSamples};
+pub(crate) use error_rise::{ErrorRise, ErrorShares, Excuses, ResponseSamples};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;

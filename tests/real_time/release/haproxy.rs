@@ -20,7 +20,8 @@ use dropscale::simulator::{SharedWorld, Traffic, World};
 use jiff::Timestamp;
 
 const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
-const SERVERS: usize = 9;
+const SERVERS: usize = 16;
+const HANG: Duration = Duration::from_millis(50);
 const MOST_REQUESTS: usize = 20_000;
 
 /// How long the servers work on the request of each client, in milliseconds. The slow ones are
@@ -71,6 +72,7 @@ struct Shared {
     backends: Mutex<BTreeMap<u64, Backend>>,
     is_over: AtomicBool,
     is_update_bad: AtomicBool,
+    do_late_droplets_hang: AtomicBool,
 }
 
 pub struct Proxy {
@@ -83,6 +85,7 @@ pub struct Proxy {
 impl Proxy {
     /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder.
     /// With the snapshot `faulty`, every fifth response is an error, and with a flaw, every one.
+    /// The snapshot `late` hangs and never answers, as soon as two of its droplets serve.
     /// If the scenario's traffic overloads the droplet, the excess fails.
     pub fn start(world: &SharedWorld, clock: &Arc<TrafficClock>, folder: &Path) -> Self {
         let shared = Arc::new(Shared {
@@ -90,6 +93,7 @@ impl Proxy {
             backends: Mutex::default(),
             is_over: AtomicBool::new(false),
             is_update_bad: AtomicBool::new(false),
+            do_late_droplets_hang: AtomicBool::new(false),
         });
         let servers: Vec<SocketAddr> =
             (0..SERVERS).map(|position| shared.serve(position)).collect();
@@ -199,6 +203,11 @@ impl Shared {
         let backend = backend.filter(|backend| {
             backend.is_on && !self.folder.join(&backend.name).join("down").exists()
         })?;
+        if backend.image == "late" && self.do_late_droplets_hang.load(Relaxed) {
+            // Without a response, the proxy sends its own error.
+            thread::sleep(HANG);
+            return None;
+        }
         let is_dropped = ((number * 37 % 100 + 1) as f64) <= backend.dropped_percent;
         let is_faulty = backend.image == "faulty" && number.is_multiple_of(5);
         let fails = backend.is_broken || backend.has_bad_update || is_faulty || is_dropped;
@@ -266,5 +275,7 @@ impl Shared {
                 ));
             }
         }
+        let late = backends.values().filter(|it| it.image == "late" && it.is_member);
+        self.do_late_droplets_hang.fetch_or(late.count() >= 2, Relaxed);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use dropscale::cluster::LoadBalancerSeries;
+use dropscale::simulator::{ApiError, LastingFault, RequestKind, World};
 use serde_json::json;
 
 use super::site::Site;
@@ -35,6 +37,11 @@ fn replace_removes_a_new_clone_that_fails_requests() {
     ended.says(WAITING).says("web001 stays, and the new clone was removed again");
     assert!(ended.document["added"].is_null() && ended.document["removed"].is_null());
     assert_eq!(site.api.members(), ["base", "web001"]);
+    assert_eq!(ended.document["server_errors"], "risen");
+
+    let history = site.run("history", 0).text;
+    let last = history.lines().rfind(|line| line.contains(r#""event":"ended""#)).unwrap();
+    assert!(last.contains(r#""outcome":"failed""#) && last.contains("errors rose"), "{last}");
 }
 
 #[test]
@@ -49,4 +56,58 @@ fn replace_keeps_both_clones_if_it_is_interrupted_while_errors_rise() {
     let ended = running.interrupt();
     ended.says("server errors rose from ").says("If web002 works, run `dropscale down ");
     assert_eq!((ended.code, site.versions().len()), (Some(1), 2));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn replace_does_not_say_that_a_deleted_clone_stays() {
+    let site = site_with_stale_snapshot();
+    let mut running = site.start("replace web001 --yes");
+    running.wait_for(WAITING);
+    let old = site.api.id("web001");
+    site.api.world.with(|world| {
+        world.set_metrics_lag(Duration::from_secs(3600));
+        World::delete_by_hand(world, old);
+    });
+
+    let ended = running.end();
+    ended.says("web001 is gone");
+    assert!(!ended.text.contains("web001 stays") && !ended.text.contains(&format!("down {old}")));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn results_say_that_the_responses_were_missing() {
+    let site = Site::new(2, "");
+    let responses = RequestKind::BalancerMetric(LoadBalancerSeries::Responses);
+    let fault = LastingFault::Error(responses, ApiError::new(403, "forbidden"));
+    site.api.world.with(|world| world.start_lasting_fault(fault));
+
+    for (command, code) in
+        [("reboot web001 web002", 0), ("doctor --rehearse", 1), ("replace web001", 1)]
+    {
+        let ended = site.run(&format!("{command} --yes --quiet"), code);
+        assert_eq!(ended.says("errors are unknown").document["server_errors"], "unknown");
+    }
+    assert_eq!(site.versions().len(), 3);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn up_reports_errors_that_rise_with_its_clone_and_says_once_what_it_waits_for() {
+    // The first result of the health check arrives long after the clone's first errors.
+    let mut account = scenario(1, 0.4);
+    account.workload.troubles.push(toml::from_str("kind = 'outdated_snapshot'").unwrap());
+    account.load_balancer.healthy_after = Duration::from_secs(2);
+    account.load_balancer.reports = toml::from_str("health_lag = '4s'").unwrap();
+
+    let ended = Site::of(account, "").run("up --yes", 0);
+    ended.says("web002 is serving; server errors rose from ");
+    assert_eq!(ended.document["server_errors"], "risen");
+    assert_eq!(
+        ended.text.matches("web002: waiting for the health check\n").count(),
+        1,
+        "{}",
+        ended.text
+    );
 }

@@ -115,3 +115,31 @@ fn a_series_stops_at_an_update_that_passes_the_health_check_while_the_service_sc
     println!("{failed} of {all} requests failed, {errors_of_update} of them before the repair");
     assert!(failed > 0 && failed as f64 <= errors_of_update);
 }
+
+#[test]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+fn a_version_that_hangs_in_its_second_batch_is_rolled_back_while_the_service_scales() {
+    let (site, proxy, _service) = start_busy_site();
+    let deploy = |name: &str, code| {
+        site.api.world.with(|world| world.add_built_image(name, Flaw::None));
+        let line = format!("deploy {name} --yes --extra --retire-base=false -o text");
+        let ended = site.run(&line, code);
+        println!("$ dropscale {line}\n{}", ended.text);
+        wait_until_settled(&site, 4);
+        ended
+    };
+
+    deploy("late", 1).says("late is in use now").says("late was rejected");
+    assert!(!site.versions().contains(&"late".to_owned()));
+    let (_, errors_of_version) = proxy.responses();
+
+    deploy("good", 0);
+    assert_eq!(site.versions(), ["good"; 3]);
+
+    site.api.world.with(|world| world.set_load_factor(0.2));
+    wait_until_settled(&site, 2);
+    let (all, failed) = proxy.count();
+    println!("{failed} of {all} requests failed, {errors_of_version} of them before the rollback");
+    assert!(failed > 0 && failed as f64 <= errors_of_version);
+}

@@ -105,7 +105,10 @@ fn report(
     let state = replacement.describe(observation.as_deref());
     let message = match failure.and_then(|failure| failure.message) {
         Some(failure) => operator.message(&failure).and(state),
-        None => state,
+        None => match operator.describe_unknown_errors() {
+            Some(sentence) => state.and(sentence),
+            None => state,
+        },
     };
     let mut message = message.map(|text| session.command_flags.complete(text));
     let text = message.to_string();
@@ -131,6 +134,7 @@ fn report(
         json!({
             "success": exit == Exit::Done,
             "msg": text,
+            "server_errors": operator.server_errors.word(),
             "added": replacement.added.as_ref().map(identify),
             "removed": removed.map(identify),
             "operations": replacement.operations.iter().map(documents::progress).collect::<Vec<_>>(),

@@ -479,6 +479,11 @@ async fn run_planned(
         arrival::require(&awaited, &mut state, &mut operator).await?;
     }
 
+    let has_added = state.kind.id() == Kind::Up && is_done(&state);
+    if has_added && evaluation.observation.counts_responses() && !operator.signals.was_received {
+        operator.note_rise_in_errors(&mut state).await?;
+    }
+
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     let exit = conclude(state, &operator, session, console)?;
 
@@ -510,7 +515,15 @@ pub(crate) fn conclude(
         message.headline = start_sentence(&message.headline, operator.observation().as_deref());
         console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
     } else {
-        console.show(|| json::operation(&state), || result(&state, console.style))?;
+        let mut document = json::operation(&state);
+        let puts_into_service = matches!(
+            state.kind.id().whole(),
+            Kind::Up | Kind::Attach | Kind::PowerOn | Kind::Reboot | Kind::PowerCycle
+        );
+        if puts_into_service {
+            document["server_errors"] = operator.server_errors.word().into();
+        }
+        console.show(|| document, || result(&state, console.style))?;
     }
     Ok(operator.exit_code(&state))
 }

@@ -431,7 +431,7 @@ impl ClusterObserver {
             step,
             window,
         );
-        let counts_requests = observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+        let counts_requests = observation.counts_responses();
         if recent.is_empty() || !counts_requests {
             return recent;
         }

@@ -526,6 +526,27 @@ pub async fn read_responses(
     Ok(Responses::read(&rates, &[], step))
 }
 
+/// Returns the requests and responses in a window. Without the requests, the responses are taken as
+/// they are.
+pub async fn read_untimed_counts(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    window: Window,
+    step: Duration,
+) -> Result<Counts, CloudError> {
+    let read = |series| read_http_series(cloud, observation, series, window);
+    let (rates, requests) = future::join(
+        read(LoadBalancerSeries::Responses),
+        read(LoadBalancerSeries::RequestsPerSecond),
+    )
+    .await;
+
+    let mut counts = Counts::default();
+    counts.add_responses(&rates?, &[], step);
+    counts.add_requests(&requests.unwrap_or_default(), step);
+    Ok(counts)
+}
+
 /// Returns the recent responses, or `None` if they are unreadable or missing despite traffic.
 pub async fn read_for_plan(
     cloud: &dyn DynCloud,

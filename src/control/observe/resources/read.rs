@@ -10,7 +10,7 @@ use super::assemble::{assemble, read_release};
 use super::creation;
 use super::resolve::{self, Resolved};
 use crate::control::observe::release::canary::{self, Unread};
-use crate::control::observe::{ClusterObserver, health};
+use crate::control::observe::{ClusterObserver, Counts, health};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Responses, Role, Stage,
@@ -157,9 +157,27 @@ impl ClusterObserver {
         steps: u32,
     ) -> Result<Vec<Responses>, CloudError> {
         let step = self.spec.timing.metrics_step;
+        canary::read_responses(&*self.cloud, observation, self.last_steps(steps), step).await
+    }
+
+    /// Like [`Self::read_responses`], with the requests, which show those that got no response.
+    pub(crate) async fn read_counts(
+        &self,
+        observation: &Observation,
+        steps: u32,
+    ) -> Result<Counts, CloudError> {
+        let step = self.spec.timing.metrics_step;
+        canary::read_untimed_counts(&*self.cloud, observation, self.last_steps(steps), step).await
+    }
+
+    fn last_steps(&self, steps: u32) -> Window {
         let now = self.cloud.clock().now();
-        let window = Window { start: now - step * steps, end: now };
-        canary::read_responses(&*self.cloud, observation, window, step).await
+        Window { start: now - self.spec.timing.metrics_step * steps, end: now }
+    }
+
+    /// Returns true if a new clone counts as tested although its responses are unknown.
+    pub(crate) fn are_errors_optional(&self) -> bool {
+        self.canary.are_errors_optional || !self.spec.clone.check.is_empty()
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read

@@ -27,10 +27,8 @@ pub async fn watch_responses(
 
     // A reboot still has its lock, and only gives it up if there is something to wait for.
     let first_read = timeout(run.spec.timing.step_poll, read(&mut watch, work, observation));
-    match Box::pin(first_read).await {
-        Ok(Reading::Fine) => return Ok(None),
-        Ok(Reading::Unknown(remark)) => return Ok(Some(remark)),
-        Ok(Reading::Waiting(_) | Reading::Failed(_)) | Err(_) => {}
+    if let Ok(Reading::Fine | Reading::Unknown) = Box::pin(first_read).await {
+        return Ok(remark(&watch));
     }
 
     if lock(&run.state).current().is_none_or(|current| current.phase != Phase::Health) {
@@ -45,29 +43,36 @@ async fn wait_for_result(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Result<Option<String>, OperationError> {
-    let result = loop {
+    let mut is_wait_noted = false;
+    let has_failed = loop {
         match read(watch, work, observation).await {
-            Reading::Waiting(text) => {
-                work.note(text);
-                *lock(&work.run.interruption) =
-                    watch.describe_early_end("interrupted", observation);
-            }
-            Reading::Fine => break Ok(None),
-            Reading::Unknown(remark) => break Ok(Some(remark)),
-            Reading::Failed(text) => break Err(OperationError::failed(FailureClass::Health, text)),
+            Reading::AwaitsSample | Reading::AwaitsEndOfRise => {}
+            Reading::Fine | Reading::Unknown => break false,
+            Reading::Failed | Reading::Untested => break true,
         }
+        // The share of errors changes with each sample, which is no reason to repeat the note.
+        if !is_wait_noted {
+            work.note(watch.describe_wait(observation));
+            is_wait_noted = true;
+        }
+        *lock(&work.run.interruption) = watch.describe_early_end("interrupted", observation, None);
         work.wait(ResponseWatch::interval(&work.run.spec.timing)).await?;
     };
 
+    let current = work.read_cluster().await;
     // If the cluster cannot be read, the errors are still the more important news.
-    let current = match work.read_cluster().await {
-        Ok(current) => current,
-        Err(error) => return result.and(Err(error)),
-    };
-    match watch.describe_departure(&current) {
-        Some(text) => Err(OperationError::failed(FailureClass::Changed, text)),
-        None => result,
+    if has_failed {
+        let text = watch.describe_failure(observation, current.as_deref().ok());
+        return Err(OperationError::failed(FailureClass::Health, text));
     }
+    match watch.describe_departure(&*current?) {
+        Some(text) => Err(OperationError::failed(FailureClass::Changed, text)),
+        None => Ok(remark(watch)),
+    }
+}
+
+fn remark(watch: &ResponseWatch) -> Option<String> {
+    watch.server_errors().remark().map(str::to_owned)
 }
 
 async fn read(
@@ -76,5 +81,7 @@ async fn read(
     observation: &Observation,
 ) -> Reading {
     let reader = work.run.reader.lock().await;
-    watch.read(&reader.observer, observation, &work.run.spec.timing).await
+    let reading = watch.read(&reader.observer, observation, &work.run.spec.timing).await;
+    *lock(&work.run.server_errors) = Some(watch.server_errors());
+    reading
 }

@@ -30,7 +30,9 @@ pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
-use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, Steering};
+use super::{
+    CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
+};
 use crate::control::observe::{ClusterObserver, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -132,6 +134,8 @@ pub struct Run {
     pub ignored_error: Mutex<Option<OperationError>>,
     /// What to report in place of the usual advice, if the operation is interrupted now.
     pub interruption: Mutex<Option<Message>>,
+    /// What the responses have shown, if the operation has read them.
+    pub server_errors: Mutex<Option<ServerErrors>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
     pub record_output: Option<OutputRecorder>,

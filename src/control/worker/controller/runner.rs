@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, Steering,
+    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Outcome, Reporter, Steering,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};
@@ -76,7 +76,14 @@ impl OperationRunner {
             }
             Cancellation::Reconfigured => "the configuration has changed",
         };
-        self.journal.cancelled(kind, droplet, &(self.nonces)(), why);
+        let text = format!("{} before it started: {why}", kind.describe_fate("cancelled"));
+        self.journal.record_end(kind, droplet, &(self.nonces)(), &Outcome::Refused(text));
+    }
+
+    /// Records why a command of several operations has failed between or after them.
+    pub fn record_failure(&self, kind: &OperationKind, droplet: Option<&Droplet>, why: &str) {
+        let outcome = Outcome::Failed(format!("stopped: {why}"));
+        self.journal.record_end(kind, droplet, &(self.nonces)(), &outcome);
     }
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,

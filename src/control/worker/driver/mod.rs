@@ -35,10 +35,10 @@ use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };
 use crate::control::scaling::{
-    OperationEnd, OperationKind, OperationState, Outcome, Reporter, Steering,
+    OperationEnd, OperationKind, OperationState, Outcome, Reporter, ServerErrors, Steering,
 };
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Observation, StuckDrain};
+use crate::model::cluster::{Droplet, Observation, StuckDrain};
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
@@ -95,6 +95,8 @@ pub(crate) struct Driver<'a> {
     pub observation: Option<Arc<Observation>>,
     /// How the last operation has ended. Lists may still show its lock.
     pub last_end: Option<OperationEnd>,
+    /// What the responses have shown after the last step that was followed by a read of them.
+    pub server_errors: Option<ServerErrors>,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
@@ -148,6 +150,7 @@ impl<'a> Driver<'a> {
             unlocked: CancellationToken::new(),
             observation: None,
             last_end: None,
+            server_errors: None,
             is_current: false,
             attempts: Attempts::default(),
             last_message: None,
@@ -205,6 +208,14 @@ impl<'a> Driver<'a> {
         };
         let droplet = droplet.and_then(|id| self.observation.as_ref()?.droplet(id));
         self.controller.runner().record_cancellation(kind, droplet, Cancellation::Exit);
+    }
+
+    /// Records why a series or a replacement has failed, unless its last operation says that.
+    fn record_failure(&self, kind: &OperationKind, droplet: Option<&Droplet>, error: &DriverError) {
+        let is_last_step_done = self.last_end.as_ref().is_some_and(|end| end.errors.is_empty());
+        if is_last_step_done || matches!(error, DriverError::ErrorsRose(_)) {
+            self.controller.runner().record_failure(kind, droplet, &error.describe());
+        }
     }
 
     fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
@@ -368,6 +379,9 @@ impl<'a> Driver<'a> {
             // The outcome of the operation reports the verdict, so the next read must not.
             let has_failed = !end.state.outcome.as_ref().is_some_and(Outcome::is_done);
             self.known_verdict = Some(KnownVerdict { release: record.id, has_failed });
+        }
+        if end.server_errors.is_some() {
+            self.server_errors.clone_from(&end.server_errors);
         }
         self.attempts.operations.push(end.state.clone());
         self.last_end = Some(end);

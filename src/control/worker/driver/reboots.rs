@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use super::{Driver, DriverError};
 use crate::control::next::Purpose;
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationState, Outcome, ResponseWatch,
+    Change, Occasion, Operation, OperationEnd, OperationKind, OperationState, Outcome,
+    ResponseWatch,
 };
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{Droplet, Member};
@@ -21,8 +22,14 @@ pub struct RebootSeries {
     pub(crate) operations: Vec<OperationState>,
     /// The reboot, or the recovery before it, that has ended the series.
     pub failed: Option<OperationState>,
-    /// Whether server errors have ended the series, so that going on could break the next droplet.
-    pub(crate) have_errors_risen: bool,
+    pub(crate) damage: Option<Damage>,
+}
+
+/// What suggests that a reboot has broken its droplet, so that going on could break the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Damage {
+    RisenErrors,
+    FailedCheck,
 }
 
 #[derive(Debug)]
@@ -66,8 +73,12 @@ impl Driver<'_> {
     ) -> Result<(), DriverError> {
         let reservation = self.prepare_reservation().await?;
         let end = reservation.during(self.reboot_each(series, method)).await;
-        series.have_errors_risen = matches!(end, Err(DriverError::ErrorsRose(_)));
-        end
+        if matches!(end, Err(DriverError::ErrorsRose(_))) {
+            series.damage = Some(Damage::RisenErrors);
+        } else if self.last_end.as_ref().is_some_and(OperationEnd::has_failed_check) {
+            series.damage = Some(Damage::FailedCheck);
+        }
+        end.inspect_err(|error| self.record_failure(OperationKind::REBOOT, None, error))
     }
 
     async fn reboot_each(

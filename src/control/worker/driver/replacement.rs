@@ -10,8 +10,8 @@ use super::rolling::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Goal, Purpose};
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
-    ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
+    Change, Occasion, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions,
+    ReplacementOrder, ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{CloudError, DynCloud};
@@ -118,6 +118,11 @@ impl Replacement {
             )
             .into();
         }
+        if let Some(observation) = observation
+            && self.has_lost_old_clone(observation)
+        {
+            return self.describe_loss(observation);
+        }
         let (state, remedy) = match (&self.added, self.is_removed()) {
             (Some(new), true) if new.name == *old => {
                 return format!("{old} was replaced by a new clone with the same name").into();
@@ -161,6 +166,26 @@ impl Replacement {
         };
         if self.is_step_unfinished { state.into() } else { Message::new(state).and(remedy) }
     }
+
+    /// Returns true if the old clone should have stayed, but something else has removed it.
+    fn has_lost_old_clone(&self, observation: &Observation) -> bool {
+        match observation.member(self.droplet.id) {
+            None => !self.is_removed(),
+            Some(clone) => clone.is_draining() && matches!(self.fate, Fate::Kept | Fate::Preferred),
+        }
+    }
+
+    fn describe_loss(&self, observation: &Observation) -> Message {
+        let old = &self.droplet.name;
+        let is_in_service =
+            |new: &&Droplet| observation.member(new.id).is_some_and(Member::is_in_rotation);
+        let Some(new) = self.added.as_ref().filter(is_in_service) else {
+            return format!("{old} is gone").into();
+        };
+        let detach = observation.command_for("detach", new);
+        Message::new(format!("{} was added, and {old} is gone", new.name))
+            .and(format!("If {} does not work, take it out with `{detach}`", new.name))
+    }
 }
 
 impl Driver<'_> {
@@ -181,7 +206,9 @@ impl Driver<'_> {
             .as_ref()
             .is_some_and(|observation| observation.members.iter().any(Member::is_unfinished));
         replacement.is_step_unfinished = was_cut_short || shows_work;
-        end
+
+        let clone = Some(&replacement.droplet);
+        end.inspect_err(|error| self.record_failure(OperationKind::REPLACEMENT, clone, error))
     }
 
     async fn run_replacement(

@@ -1,8 +1,17 @@
 //! Waits between two operations until the responses show whether the first one has broken a droplet.
 
-use super::{Driver, DriverError, unless_stopped};
-use crate::control::scaling::{OperationState, Outcome, Reading, ResponseWatch};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{Driver, DriverError, unless_overdue, unless_stopped};
+use crate::control::scaling::{Occasion, OperationState, Outcome, Reading, ResponseWatch};
 use crate::model::cluster::{Observation, start_sentence};
+use crate::util::message::Message;
+
+/// How long the result of an addition may be delayed by reading the responses.
+const LONGEST_READ_AFTER_ADDITION: Duration = Duration::from_secs(10);
 
 impl Driver<'_> {
     /// Fails if server errors have risen with the droplets that an operation has put into service.
@@ -17,12 +26,35 @@ impl Driver<'_> {
         }
 
         let end = Box::pin(self.wait_for_responses(watch, &observation)).await;
-        if let Err(error @ (DriverError::Stopped | DriverError::GaveUp(_))) = &end
-            && let Some(message) = watch.describe_early_end(&error.describe(), &observation)
-        {
-            return Err(DriverError::ErrorsRose(message));
+        self.server_errors = Some(watch.server_errors());
+        if let Err(error @ (DriverError::Stopped | DriverError::GaveUp(_))) = &end {
+            let current = self.read_for_result().await;
+            let why = error.describe();
+            if let Some(message) = watch.describe_early_end(&why, &observation, current.as_deref())
+            {
+                return Err(DriverError::ErrorsRose(message));
+            }
         }
         end
+    }
+
+    /// Reads the responses once after an addition, and describes a rise in errors. It neither waits nor
+    /// fails, because in a rush the next addition is the cure.
+    pub async fn find_rise_with_addition(&mut self, addition: &OperationState) -> Option<Message> {
+        let mut watch = ResponseWatch::new(Occasion::Addition);
+        let read = async {
+            let observation = self.controller.observer.read().await.ok()?;
+            if !watch.start(addition, &observation, self.controller.cloud.clock().now()) {
+                return None;
+            }
+            watch.read(&self.controller.observer, &observation, &self.controller.spec.timing).await;
+            watch.describe_rise_with_addition(&observation)
+        };
+        let stop = self.stop.clone();
+        let rise =
+            unless_stopped(&stop, timeout(LONGEST_READ_AFTER_ADDITION, Box::pin(read))).await;
+        self.server_errors = Some(watch.server_errors());
+        rise.ok()?.ok()?
     }
 
     async fn wait_for_responses(
@@ -34,25 +66,38 @@ impl Driver<'_> {
         loop {
             let mut reading = self.read_responses(watch, observation).await?;
             let may_be_outdated = has_waited && reading == Reading::Fine;
-            if may_be_outdated || matches!(reading, Reading::Unknown(_)) {
+            if may_be_outdated || matches!(reading, Reading::Unknown | Reading::Untested) {
                 // This outlasts an outage of the API, after which there are further samples.
                 self.require_still_serving(watch).await?;
+                if !watch.has_droplets() {
+                    return Ok(());
+                }
                 reading = self.read_responses(watch, observation).await?;
             }
 
-            match reading {
-                Reading::Fine => return Ok(()),
-                Reading::Unknown(remark) => {
-                    self.remark(&start_sentence(&remark, Some(observation)));
+            let topic = match reading {
+                Reading::Fine | Reading::Unknown => {
+                    if let Some(remark) = watch.server_errors().remark() {
+                        self.report_once("unknown", &start_sentence(remark, Some(observation)));
+                    }
                     return Ok(());
                 }
-                Reading::Failed(message) => return Err(DriverError::ErrorsRose(message)),
-                Reading::Waiting(text) => {
-                    // The share of errors changes with each sample, which is no reason to repeat it.
-                    let topic = if watch.shares().is_some() { "errors" } else { "responses" };
-                    self.report_once(topic, &start_sentence(&text, Some(observation)));
+                Reading::Untested => {
+                    return Err(DriverError::StepFailed(Outcome::Failed(
+                        watch.describe_untested(),
+                    )));
                 }
-            }
+                Reading::Failed => {
+                    let current = self.read_for_result().await;
+                    let message = watch.describe_failure(observation, current.as_deref());
+                    return Err(DriverError::ErrorsRose(message));
+                }
+                Reading::AwaitsSample => "responses",
+                // The share of errors changes with each sample, which is no reason to repeat it.
+                Reading::AwaitsEndOfRise => "errors",
+            };
+            let text = start_sentence(&watch.describe_wait(observation), Some(observation));
+            self.report_once(topic, &text);
             self.sleep(ResponseWatch::interval(&self.controller.spec.timing)).await?;
             has_waited = true;
         }
@@ -67,7 +112,18 @@ impl Driver<'_> {
         unless_stopped(&self.stop, watch.read(&self.controller.observer, observation, timing)).await
     }
 
-    async fn require_still_serving(&mut self, watch: &ResponseWatch) -> Result<(), DriverError> {
+    /// Reads the cluster once, also after a stop, so that the result can say where each droplet is.
+    async fn read_for_result(&mut self) -> Option<Arc<Observation>> {
+        let request = Box::pin(self.controller.observer.read_with_health_if_possible());
+        let current = Arc::new(unless_overdue(&self.stop, request).await?.ok()?);
+        self.observation = Some(Arc::clone(&current));
+        Some(current)
+    }
+
+    async fn require_still_serving(
+        &mut self,
+        watch: &mut ResponseWatch,
+    ) -> Result<(), DriverError> {
         let current = loop {
             let request = Box::pin(self.controller.observer.read_with_health_if_possible());
             let read = unless_stopped(&self.stop, request).await?;
@@ -75,9 +131,15 @@ impl Driver<'_> {
                 break current;
             }
         };
+        for droplet in watch.skip_removed(&current) {
+            self.remark(&format!(
+                "{} was removed, and the series goes on without it",
+                droplet.name
+            ));
+        }
         match watch.describe_departure(&current) {
             None => Ok(()),
-            Some(message) if watch.shares().is_some() => Err(DriverError::ErrorsRose(message)),
+            Some(message) if watch.has_seen_rise() => Err(DriverError::ErrorsRose(message)),
             Some(message) => Err(DriverError::StepFailed(Outcome::Failed(message.to_string()))),
         }
     }

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Purpose, Situation, allows_next};
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationState, Outcome, ResponseWatch, RollingTask,
+    Change, Occasion, Operation, OperationKind, OperationState, Outcome, ResponseWatch, RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation};
 
@@ -20,7 +20,8 @@ impl Driver<'_> {
         }
 
         let reservation = self.prepare_reservation().await?;
-        reservation.during(self.roll_each(batches)).await
+        let end = reservation.during(self.roll_each(batches)).await;
+        end.inspect_err(|error| self.record_failure(OperationKind::ROLL, None, error))
     }
 
     async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {

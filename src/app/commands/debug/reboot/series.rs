@@ -15,11 +15,12 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::{Board, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
-use crate::control::scaling::{Change, Plan};
-use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
+use crate::control::scaling::{Change, Plan, ServerErrors};
+use crate::control::worker::{ClusterController, Damage, Driver, Evaluation, RebootSeries};
 use crate::model::cluster::{Member, Observation, Role, short_list, start_sentence};
 use crate::util::amount::plural;
 use crate::util::message::Message;
+use crate::util::text::capitalize;
 
 pub async fn run(
     args: &RebootArgs,
@@ -62,7 +63,16 @@ pub async fn run(
     }
     if let Some(overload) = overload {
         let failure = SeriesFailure { exit: Exit::Failed, message: overload.to_string().into() };
-        return report(&series, Some(failure), args, &evaluation.observation, session, console);
+        let errors = &ServerErrors::NotCompared;
+        return report(
+            &series,
+            Some(failure),
+            errors,
+            args,
+            &evaluation.observation,
+            session,
+            console,
+        );
     }
     args.confirm_interruption(&plan.change, session, console)?;
 
@@ -84,7 +94,7 @@ pub async fn run(
 
     let observation = operator.observation();
     let observation = observation.as_ref().unwrap_or(&evaluation.observation);
-    report(&series, failure, args, observation, session, console)
+    report(&series, failure, &operator.server_errors, args, observation, session, console)
 }
 
 /// Chooses the droplets to reboot. `--all` puts the base droplet last: no snapshot can replace it.
@@ -178,6 +188,7 @@ fn describe_skipped(series: &RebootSeries) -> Option<String> {
 fn report(
     series: &RebootSeries,
     failure: Option<SeriesFailure>,
+    errors: &ServerErrors,
     args: &RebootArgs,
     observation: &Observation,
     session: &Session,
@@ -192,13 +203,18 @@ fn report(
         messages.push("Rebooted: none".into());
     }
     messages.extend(describe_skipped(series).map(Message::new));
+    messages.extend(errors.remark().map(|remark| Message::new(capitalize(remark))));
     if !series.waiting.is_empty() {
         let continuation = args
             .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
-        let condition = if series.have_errors_risen {
-            "Going on could break the next droplet. If the errors have another cause"
-        } else {
-            "To go on"
+        let condition = match series.damage {
+            Some(Damage::RisenErrors) => {
+                "Going on could break the next droplet. If the errors have another cause"
+            }
+            Some(Damage::FailedCheck) => {
+                "Going on could break the next droplet. Once you have fixed the cause"
+            }
+            None => "To go on",
         };
         messages.push(Message::new("Not done").and(format!("{condition}, run `{continuation}`")));
     }
@@ -223,6 +239,7 @@ fn report(
         json!({
             "success": exit == Exit::Done,
             "msg": lines.join(". "),
+            "server_errors": errors.word(),
             "rebooted": series.rebooted,
             "skipped": series.skipped.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
             "remaining": series.waiting.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),

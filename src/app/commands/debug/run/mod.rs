@@ -24,6 +24,7 @@ use crate::app::program::options::interval;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
+use crate::control::scaling::ServerErrors;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::model::cluster::{Droplet, Observation, short_list};
 use crate::model::policy::Refusal;
@@ -125,12 +126,13 @@ pub async fn run(
     }
 
     let ssh = &subject.config().ssh;
-    let (results, failure) = match rolling {
-        Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
+    let (results, failure) = match &mut rolling {
+        Some(rolling) => roll(rolling, &droplets, args.timeout, ssh, console).await?,
         None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
     let has_stopped = failure.is_some();
-    let exit = report(&droplets, &results, failure, session, console)?;
+    let errors = rolling.as_ref().map(|rolling| &rolling.server_errors);
+    let exit = report(&droplets, &results, failure, errors, session, console)?;
 
     // Any command may have changed a droplet, but these two flags make that likely.
     let may_have_changed_files = args.rolling || args.stdin;
@@ -201,11 +203,13 @@ fn note_new_clones(
     ));
 }
 
-/// Prints the results. `failure` says why a rolling command has stopped early.
+/// Prints the results. `failure` says why a rolling command has stopped early, and `errors` what
+/// it has seen of the responses.
 fn report(
     droplets: &[&Droplet],
     results: &[DropletResult<'_>],
     failure: Option<Failure>,
+    errors: Option<&ServerErrors>,
     session: Option<&Session>,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -227,6 +231,12 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
+    if let Some(errors) = errors {
+        document["server_errors"] = errors.word().into();
+        if let Some(remark) = errors.remark() {
+            let _ = writeln!(text, "{}", escape(remark));
+        }
+    }
     if let Some(why) = failure.and_then(|failure| failure.message)
         && let Some(session) = session
     {
@@ -241,7 +251,7 @@ fn report(
 
 /// Returns the results of a rolling command, and why it has stopped early.
 async fn roll<'a>(
-    rolling: &RollingCommand<'_>,
+    rolling: &mut RollingCommand<'_>,
     droplets: &[&'a Droplet],
     limit: Duration,
     ssh: &Ssh,

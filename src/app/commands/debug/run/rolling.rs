@@ -13,7 +13,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
-use crate::control::scaling::{Change, RollingTask};
+use crate::control::scaling::{Change, RollingTask, ServerErrors};
 use crate::control::worker::{Driver, DriverError, Evaluation};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
 use crate::model::cluster::{Droplet, DropletId, Observation};
@@ -53,6 +53,8 @@ pub struct RollingCommand<'a> {
     runner: Arc<Runner>,
     /// The clones to add first, if a person has accepted them.
     offer: Option<Offer>,
+    /// What the responses have shown after the last batch.
+    pub server_errors: ServerErrors,
     session: &'a Session,
     console: Console,
 }
@@ -80,7 +82,14 @@ impl<'a> RollingCommand<'a> {
             let run = move |droplet: Droplet| Arc::clone(&runner).run_on(droplet).boxed();
             batches.push(RollingTask { droplets: batch.to_vec(), run: Arc::new(run) });
         }
-        Self { batches, runner, offer: None, session, console }
+        Self {
+            batches,
+            runner,
+            offer: None,
+            server_errors: ServerErrors::default(),
+            session,
+            console,
+        }
     }
 
     /// Refuses if the cluster cannot spare the batches, unless a person lets clones be added first.
@@ -150,7 +159,7 @@ impl<'a> RollingCommand<'a> {
 
     /// Runs the batches until one fails. Droplets that are then outside the load balancer without a
     /// reason are put back.
-    pub async fn run(&self) -> Result<(), Failure> {
+    pub async fn run(&mut self) -> Result<(), Failure> {
         let mut operator =
             Operator::new(self.session.scaling_controller(), self.session, self.console)?;
         let roll = async |driver: &mut Driver<'_>| {
@@ -171,7 +180,9 @@ impl<'a> RollingCommand<'a> {
             None => roll(driver).await,
         };
 
-        let Some(problem) = operator.drive(None, INTERRUPTED, work).await? else { return Ok(()) };
+        let end = operator.drive(None, INTERRUPTED, work).await;
+        self.server_errors = operator.server_errors.clone();
+        let Some(problem) = end? else { return Ok(()) };
         let failure = Failure::new(operator.failure_code(), problem);
         operator.recover_once().await?;
         Err(failure)

@@ -27,7 +27,7 @@ use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
 use crate::control::scaling::{
     Change, Occasion, Operation, OperationKind, OperationState, Origin, Phase, PhaseState,
-    ResponseWatch, removal_requests,
+    ResponseWatch, ServerErrors, removal_requests,
 };
 use crate::control::worker::{Driver, Evaluation};
 use crate::io::cloud::{DropletAction, DynCloud};
@@ -53,6 +53,7 @@ struct Rehearsal {
     is_removed: bool,
     /// Why the clone may not work, although it has passed its health check.
     suspicion: Option<String>,
+    server_errors: ServerErrors,
     /// The exit code if an operation has failed.
     failure_code: Exit,
 }
@@ -60,6 +61,7 @@ struct Rehearsal {
 struct RehearsalReport {
     is_done: bool,
     is_clone_suspected: bool,
+    server_errors: ServerErrors,
     failed_in: Option<Phase>,
     /// The smallest disk that the snapshot fits on: a large one takes longer to restore.
     snapshot_gib: u64,
@@ -145,7 +147,7 @@ fn preview(
     let plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED);
     let mut plan =
         plan.map_err(|refusal| crate::app::commands::scaling::scale::refuse(refusal, evaluation))?;
-    if observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http) {
+    if observation.counts_responses() {
         plan.add_reservation();
     }
     if let Ok(intake) = observation.require_intake(spec) {
@@ -185,8 +187,7 @@ async fn rehearse(
     let addition = Operation { change: Change::Up(1), origin: Origin::Program };
     let added = operator.scale(addition, evaluation).await?;
     let addition_code = operator.failure_code();
-    let has_responses =
-        evaluation.observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+    let has_responses = evaluation.observation.counts_responses();
     let suspicion = if has_responses { test_clone(operator, &added).await } else { None };
     console.board(|board| {
         let result = if suspicion.is_some() { None } else { added.outcome.as_ref() };
@@ -235,7 +236,8 @@ async fn rehearse(
         unless_interrupted(operator, meter.finish()).await;
     }
     let failure_code = if was_added { operator.failure_code() } else { addition_code };
-    Ok(Rehearsal { operations, creation, is_removed, suspicion, failure_code })
+    let server_errors = operator.server_errors.clone();
+    Ok(Rehearsal { operations, creation, is_removed, suspicion, server_errors, failure_code })
 }
 
 /// Watches the responses after an addition. Returns why the clone may not work.
@@ -370,6 +372,7 @@ impl RehearsalReport {
         Self {
             is_done: failed.is_none(),
             is_clone_suspected: rehearsal.suspicion.is_some(),
+            server_errors: rehearsal.server_errors.clone(),
             failed_in,
             snapshot_gib: snapshot.map_or(0, |snapshot| snapshot.min_disk_gib),
             timeouts: compare(&durations, &session.spec().timing),
@@ -385,6 +388,7 @@ impl RehearsalReport {
             .collect();
         json!({
             "success": self.is_done && !self.is_clone_suspected,
+            "server_errors": self.server_errors.word(),
             "version": env!("CARGO_PKG_VERSION"),
             "failed_in": self.failed_in,
             "snapshot_gib": self.snapshot_gib,
@@ -404,8 +408,11 @@ impl RehearsalReport {
         } else {
             "failed to add a clone and remove it again".to_owned()
         };
+        // The remark itself can quote the API.
+        let errors =
+            if self.server_errors.remark().is_some() { " Server errors are unknown." } else { "" };
         let headline = format!(
-            "dropscale {version} {result}. The snapshot needs a disk of {} GiB.\n",
+            "dropscale {version} {result}.{errors} The snapshot needs a disk of {} GiB.\n",
             self.snapshot_gib
         );
 

@@ -157,7 +157,7 @@ impl Evidence<'_> {
     }
 
     pub(super) fn counts_requests(&self) -> bool {
-        self.observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
+        self.observation.counts_responses()
     }
 
     /// Returns true if most errors of the newest sample are requests that got no response.

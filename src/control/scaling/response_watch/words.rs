@@ -1,0 +1,164 @@
+//! Describes what a watch of the responses has found, and where its suspects are now.
+
+use super::{Place, ResponseWatch};
+use crate::model::cluster::{Droplet, Observation, short_list};
+use crate::model::findings::{ErrorRise, ErrorShares};
+use crate::util::message::Message;
+
+impl ResponseWatch {
+    /// Says what the watch waits for.
+    pub fn describe_wait(&self, observation: &Observation) -> String {
+        match self.shares() {
+            Some(shares) => format!(
+                "waiting to see whether the errors last: {}, and {}",
+                describe_service(&self.suspects(observation)),
+                describe_shares(shares)
+            ),
+            None => format!(
+                "waiting for the next count of server errors, now that {}",
+                describe_service(&Vec::from_iter(self.last_droplets()))
+            ),
+        }
+    }
+
+    pub(super) fn describe_unknown(&self) -> String {
+        let why = match &self.wait.error {
+            Some(error) => format!("cannot be read: {error}"),
+            None => "are late or missing".to_owned(),
+        };
+        format!("server errors are unknown, because the responses {why}")
+    }
+
+    pub fn describe_untested(&self) -> String {
+        let names = names(&Vec::from_iter(self.last_droplets()));
+        format!(
+            "without `clone.check`, nothing shows that {names} works: {}",
+            self.describe_unknown()
+        )
+    }
+
+    /// Says that a watched droplet no longer serves, with any rise in errors before that.
+    pub fn describe_departure(&self, current: &Observation) -> Option<Message> {
+        let departures = self.departures(current).map(|droplet| describe_place(droplet, current));
+        let departures: Vec<String> = departures.collect();
+        if departures.is_empty() {
+            return None;
+        }
+        let waited =
+            || format!("while dropscale waited for the responses, {}", departures.join(", and "));
+        Some(self.describe_rise("", current, Some(current)).unwrap_or_else(|| waited().into()))
+    }
+
+    /// Says that the errors have risen, and have not been seen to end. `current` is the cluster
+    /// afterwards, if that could be read.
+    pub fn describe_failure(&self, known: &Observation, current: Option<&Observation>) -> Message {
+        let is_open = matches!(self.wait.rise, ErrorRise::Open(_));
+        let ending = if is_open { ", and then the responses have stopped" } else { "" };
+        self.describe_rise(ending, known, current).unwrap_or_default()
+    }
+
+    /// Adds the errors to the reason why the wait has ended early. Returns `None` unless they had risen.
+    pub fn describe_early_end(
+        &self,
+        why: &str,
+        known: &Observation,
+        current: Option<&Observation>,
+    ) -> Option<Message> {
+        Some(self.describe_rise("", known, current)?.after(&format!("{why}. Before that, ")))
+    }
+
+    /// Says that the newest sample has more errors than before an addition. The new clones are only
+    /// suspected if the load does not explain that.
+    pub fn describe_rise_with_addition(&self, observation: &Observation) -> Option<Message> {
+        let all = self.all_samples();
+        let samples = self.divide(&all, observation);
+        let message = Message::new(describe_shares(samples.newest_rise()?));
+        if samples.may_be_overloaded() {
+            return Some(message.and("The cluster may be overloaded"));
+        }
+
+        let clones = self.last_droplets();
+        let command = observation.command_for("detach", clones.first()?);
+        Some(message.and(match clones {
+            [clone] => format!("If {} fails its requests, take it out with `{command}`", clone.name),
+            _ => format!("If the new clones fail their requests, take each of them out, starting with `{command}`"),
+        }))
+    }
+
+    fn describe_rise(
+        &self,
+        ending: &str,
+        known: &Observation,
+        current: Option<&Observation>,
+    ) -> Option<Message> {
+        let shares = describe_shares(self.shares()?);
+        let suspects = self.suspects(known);
+        let verb = if self.occasion.adds_clone() { "joined" } else { "returned" };
+        let mut message =
+            Message::new(format!("{shares} after {} {verb}{ending}", names(&suspects)));
+
+        let mut serving = suspects.clone();
+        let mut has_departures = false;
+        if let Some(current) = current {
+            for droplet in self.departures(current) {
+                message = message.and(describe_place(droplet, current));
+                serving.retain(|suspect| suspect.id != droplet.id);
+                has_departures = true;
+            }
+        }
+        // A command that adds a clone also decides what becomes of it.
+        if self.occasion.adds_clone() {
+            return Some(message);
+        }
+        let Some(first) = serving.first() else { return Some(message) };
+
+        let is_one = serving.len() == 1;
+        let subject = match (has_departures, is_one) {
+            (true, _) => names(&serving),
+            (false, true) => "It".to_owned(),
+            (false, false) => "They".to_owned(),
+        };
+        let predicate = match (current, is_one) {
+            (None, _) => "may still get",
+            (Some(_), true) => "still gets",
+            (Some(_), false) => "still get",
+        };
+        let command = known.command_for("detach", first);
+        let advice = if is_one {
+            format!("To take it out, run `{command}`")
+        } else {
+            format!("Take each of them out, starting with `{command}`")
+        };
+        Some(message.and(format!("{subject} {predicate} requests")).and(advice))
+    }
+}
+
+/// Lists all names, because each of these droplets may need attention.
+fn names(droplets: &[&Droplet]) -> String {
+    droplets.iter().map(|droplet| droplet.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+fn describe_place(droplet: &Droplet, observation: &Observation) -> String {
+    let place = match Place::of(droplet, observation) {
+        Place::Serving => "still gets requests",
+        Place::Unhealthy => "no longer passes its health check",
+        Place::Off => "was powered off",
+        Place::Outside => "was taken out",
+        Place::Removed => "was removed",
+    };
+    format!("{} {place}", droplet.name)
+}
+
+fn describe_service(droplets: &[&Droplet]) -> String {
+    let names = short_list(droplets, |droplet| droplet.name.clone());
+    let verb = if droplets.len() == 1 { "gets" } else { "get" };
+    format!("{names} {verb} requests")
+}
+
+fn describe_shares(shares: ErrorShares) -> String {
+    format!(
+        "server errors rose from {:.1}% to {:.1}% of all responses",
+        shares.before * 100.0,
+        shares.since * 100.0
+    )
+}
