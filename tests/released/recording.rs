@@ -61,5 +61,5 @@ fn what_0150406_has_recorded_is_read_whole() {
 
 #[test]
 fn what_090c306_has_recorded_is_read_whole() {
-    assert_eq!(count_samples("090c306"), [0]);
+    assert_eq!(count_samples("090c306"), [169, 169, 5, 4, 4, 5]);
 }
