@@ -163,7 +163,8 @@ async fn a_good_series_only_waits_for_one_further_sample() {
     for has_responses in [true, false] {
         let bench = site().await;
         if !has_responses {
-            bench.world.with(|world| world.start_lasting_fault(LastingFault::Empty(RESPONSES)));
+            let denial = LastingFault::Error(RESPONSES, ApiError::new(403, "forbidden"));
+            bench.world.with(|world| world.start_lasting_fault(denial));
         }
         let started_at = Instant::now();
         assert_eq!(bench.update(1, 9).await, (Ok(()), 4));

@@ -50,13 +50,16 @@ pub fn check(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<Stri
     None
 }
 
-/// Returns true if each sample that was the newest one in the last minutes has clearly more errors.
+/// Returns true if clearly more requests fail now, and did in each sample that was the newest one in
+/// the last minutes.
 fn have_failed_for_long(second: u64, share_before: f64, shift: &Shift, outcome: &Outcome) -> bool {
     let lag_s = YOUNGEST_SAMPLE_S
         + u64::from(shift.reports.longest_extra_lag_s())
         + shift.lag.as_secs() * LATE_RESPONSES;
     let Some(oldest_end) = second.checked_sub(READABLE_S + lag_s + STEP_S) else { return false };
+    let now = failed_share(outcome.between(second - 2 * TICK_S, second - TICK_S));
     failed_shares(outcome, oldest_end, second - YOUNGEST_SAMPLE_S)
+        .chain([now])
         .all(|share| share > share_before + CLEARLY_MORE)
 }
 
@@ -67,11 +70,13 @@ fn failed_shares(
     after_second: u64,
     until_second: u64,
 ) -> impl Iterator<Item = f64> {
-    (after_second / STEP_S + 1..=until_second / STEP_S).map(|step| {
-        let ticks = outcome.between((step - 1) * STEP_S, step * STEP_S);
-        let (first, last) = (&ticks[0], &ticks[ticks.len() - 1]);
-        (last.failed_requests - first.failed_requests) / (last.requests - first.requests)
-    })
+    (after_second / STEP_S + 1..=until_second / STEP_S)
+        .map(|step| failed_share(outcome.between((step - 1) * STEP_S, step * STEP_S)))
+}
+
+fn failed_share(ticks: &[Tick]) -> f64 {
+    let (first, last) = (&ticks[0], &ticks[ticks.len() - 1]);
+    (last.failed_requests - first.failed_requests) / (last.requests - first.requests)
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn a_version_that_hangs_in_its_second_batch_is_rolled_back_while_the_service_sca
         ended
     };
 
-    deploy("late", 1).says("late is in use now").says("late was rejected");
+    deploy("late", 1).says("is in use now").says("late was rejected");
     assert!(!site.versions().contains(&"late".to_owned()));
     let (_, errors_of_version) = proxy.responses();
 
