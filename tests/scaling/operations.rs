@@ -92,6 +92,13 @@ async fn a_clone_that_is_off_is_removed_without_a_shutdown() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_shutdown_may_take_as_long_as_systemd_allows_a_service() {
+    let bench = Bench::new(&format!("{FAST}\nboot = {{ shutdown = '95s' }}"));
+    let down = bench.down().await;
+    assert_eq!(down.outcome, Some(Outcome::Done("web001 was removed".to_owned())));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_shutdown_without_effect_delays_a_removal_only_once() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ ignored_shutdowns = 1.0 }}"));
     let down = bench.down().await;

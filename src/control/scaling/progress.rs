@@ -98,7 +98,7 @@ impl Phase {
             Self::Health => timing.health / 4,
             Self::Mark | Self::Cleanup | Self::Command => timing.lock_settle,
             Self::Drain => timing.drain,
-            Self::Shutdown => timing.shutdown / 4,
+            Self::Shutdown => timing.shutdown / 8,
             Self::Delete => timing.delete / 12,
         }
     }

@@ -198,7 +198,7 @@ impl Default for Timing {
             attach: seconds(120),
             health: seconds(180),
             drain: seconds(60),
-            shutdown: seconds(60),
+            shutdown: seconds(120),
             delete: seconds(120),
             backoff: seconds(60),
             backoff_max: seconds(900),

@@ -18,6 +18,7 @@ mod report;
 mod scale;
 mod series;
 mod set_aside;
+mod shutdown;
 mod unconfirmed;
 mod usage;
 mod wait;

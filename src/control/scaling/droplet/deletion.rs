@@ -1,5 +1,7 @@
 //! The steps that cannot be undone: the shutdown and the deletion of a clone.
 
+use std::time::Duration;
+
 use tokio::time::{Instant, sleep_until};
 
 use super::leave::Removal;
@@ -33,8 +35,30 @@ pub async fn with_fresh_reads(
     result
 }
 
-/// Shuts a droplet down and waits until it is off. If that fails, it is still deleted.
-pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
+/// Why a clone is deleted although it is not known to be off.
+#[derive(Debug, thiserror::Error)]
+pub enum CutShort {
+    #[error("it could not be shut down first: {0}")]
+    NotRequested(Box<CloudError>),
+    #[error(
+        "its shutdown was cut short after {}: to wait longer, raise `timing.shutdown`",
+        format_duration(*.0)
+    )]
+    TimedOut(Duration),
+    #[error("its shutdown may have been cut short: {0}")]
+    Unobserved(String),
+}
+
+enum ShutdownRequest {
+    /// The droplet is shutting down, or may be.
+    Made,
+    DropletGone,
+    Failed(CloudError),
+}
+
+/// Shuts a droplet down and waits until it is off. If that fails, it is still deleted, and this
+/// returns the reason.
+pub async fn shut_down(removal: &Removal<'_>) -> Result<Option<CutShort>, OperationError> {
     let Removal { work, clone, .. } = *removal;
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
@@ -43,12 +67,12 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
     // request is the greater risk.
     let is_requested = was_shut_down(removal).await.unwrap_or(true);
     if !is_requested {
-        match work.run.cloud.shut_down(clone.id).await {
-            Ok(_) => {}
-            Err(error) if error.is_not_found() => return Ok(()),
-            Err(error) => {
+        match request_shutdown(removal).await? {
+            ShutdownRequest::Made => {}
+            ShutdownRequest::DropletGone => return Ok(None),
+            ShutdownRequest::Failed(error) => {
                 work.note(format!("cannot shut it down: {error}"));
-                return Ok(());
+                return Ok(Some(CutShort::NotRequested(Box::new(error))));
             }
         }
     }
@@ -57,20 +81,66 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
     let is_off = |droplet: &Droplet| droplet.status == DropletStatus::Off;
     let usual = work.run.spec.timing.shutdown;
     let timeout = if is_requested { work.run.patience(usual) } else { usual };
-    let stopped = work.wait_until_gone_or(timeout, request, is_off).await;
-    if !stopped.unwrap_or(false) {
-        work.note("it did not shut down in time");
+    let cut_short = match work.wait_until_gone_or(timeout, request, is_off).await {
+        Ok(true) => return Ok(None),
+        // An earlier attempt has already waited for the rest of the usual time.
+        Ok(false) => CutShort::TimedOut(usual),
+        Err(stop) => CutShort::Unobserved(stop.text()),
+    };
+    work.note("it did not shut down in time");
+    Ok(Some(cut_short))
+}
+
+/// Requests the shutdown, and repeats that once if a temporary error has kept it from starting.
+async fn request_shutdown(removal: &Removal<'_>) -> Result<ShutdownRequest, OperationError> {
+    let Removal { work, clone, .. } = *removal;
+    match work.run.cloud.shut_down(clone.id).await {
+        Ok(_) => return Ok(ShutdownRequest::Made),
+        Err(error) if error.is_not_found() => return Ok(ShutdownRequest::DropletGone),
+        Err(error) if !error.is_transient() => return Ok(ShutdownRequest::Failed(error)),
+        Err(error) if may_have_started_despite(&error, removal).await? => {
+            return Ok(ShutdownRequest::Made);
+        }
+        Err(_) => {}
     }
-    Ok(())
+
+    // A person may have protected the clone meanwhile.
+    if clone.check_removable(work).await?.is_none() {
+        return Ok(ShutdownRequest::DropletGone);
+    }
+    work.check_lock().await?;
+    if let Err(error) = work.run.cloud.shut_down(clone.id).await
+        // A refusal can mean that the first request is being carried out after all.
+        && error.is_transient()
+        && !may_have_started_despite(&error, removal).await?
+    {
+        return Ok(ShutdownRequest::Failed(error));
+    }
+    Ok(ShutdownRequest::Made)
+}
+
+/// Returns false if the droplet's actions show that a failed request has started no shutdown.
+async fn may_have_started_despite(
+    error: &CloudError,
+    removal: &Removal<'_>,
+) -> Result<bool, OperationError> {
+    let work = removal.work;
+    work.note(error.to_string());
+    work.wait(work.run.spec.timing.step_poll).await?;
+    Ok(has_shutdown_action(removal).await.unwrap_or(true))
 }
 
 /// Returns true if an interrupted operation may have requested the shutdown. A second request would
 /// block the deletion again.
 pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
-    let Removal { work, clone, options, .. } = *removal;
-    if !options.is_resumed {
+    if !removal.options.is_resumed {
         return Ok(false);
     }
+    has_shutdown_action(removal).await
+}
+
+async fn has_shutdown_action(removal: &Removal<'_>) -> Result<bool, CloudError> {
+    let Removal { work, clone, .. } = *removal;
     let is_shutdown =
         |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
     Ok(work.run.cloud.actions(clone.id).await?.iter().any(is_shutdown))

@@ -5,6 +5,7 @@
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
+use super::deletion::CutShort;
 use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
@@ -116,6 +117,7 @@ pub struct Removal<'a> {
     form: Form,
     /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
+    cut_short: Option<CutShort>,
 }
 
 impl<'a> Removal<'a> {
@@ -126,6 +128,7 @@ impl<'a> Removal<'a> {
             options,
             form: Form::of(&work.run.spec),
             must_reattach_on_cancel: false,
+            cut_short: None,
         }
     }
 
@@ -164,7 +167,7 @@ impl<'a> Removal<'a> {
             Ok(()) => {
                 work.enter(Phase::Cleanup);
                 work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
-                Ok(Done::new(&clone.name, REMOVED))
+                Ok(Done::new(&clone.name, REMOVED).and(self.cut_short.map(|why| why.to_string())))
             }
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                 self.keep_clone(refusal.into()).await
@@ -302,7 +305,7 @@ impl<'a> Removal<'a> {
             return Err(self.taken_back());
         }
         if droplet.status != DropletStatus::Off {
-            deletion::shut_down(self).await?;
+            self.cut_short = deletion::shut_down(self).await?;
         }
         deletion::delete(work, clone, place.balancer.as_ref()).await?;
         if let Some(operation) = droplet.finishing() {

@@ -50,7 +50,7 @@ pub fn release_step_duration(timing: &Timing) -> Duration {
 
 /// Returns about how long the old droplets of a step take to leave.
 pub(crate) fn removal_duration(timing: &Timing) -> Duration {
-    timing.drain + timing.shutdown / 6
+    timing.drain + timing.shutdown / 12
 }
 
 /// Returns how many clones to replace next, if there are this many and some have been replaced
