@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use dropscale::cluster::Metric;
 use dropscale::scaling::Change;
+use dropscale::simulator::Flaw;
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
@@ -151,4 +152,51 @@ async fn a_rollback_during_the_release_takes_the_base_droplet_out_even_at_the_ma
     bench.configure().max = 4;
     bench.deploy("--undo").await.succeeds();
     assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec![OLD.into(); 3], false));
+}
+
+/// Three clones of `built`, and a retired base droplet that runs the version before.
+async fn cluster_with_retired_base() -> Bench {
+    let mut bench = cluster(2, "");
+    bench.configure().max = 8;
+    bench.deploy("built --retire-base").await.succeeds();
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_first_puts_back_a_retired_base_droplet_with_its_version() {
+    let bench = cluster_with_retired_base().await;
+    bench.serve_for(MINUTE * 2).await;
+    let extremes = watch(&bench);
+
+    let said = bench.deploy("--undo").await.succeeds().said;
+    let position = |text| said.find(text).expect(&said);
+    assert!(position("Putting web-base back") < position("Starting 3 droplets"), "{said}");
+    assert!(is_base_attached(&bench).await);
+    // An idle base droplet does not prove that it can carry the load alone.
+    assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{said}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_returning_base_droplet_makes_room_for_a_rollback_at_the_maximum() {
+    let mut bench = cluster_with_retired_base().await;
+    (bench.configure().min, bench.configure().max) = (3, 4);
+    let extremes = watch(&bench);
+
+    bench.deploy("--undo").await.succeeds();
+    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec![OLD.into(); 3], true));
+    assert!(extremes.0.load(Ordering::Relaxed) >= 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_leaves_out_a_base_droplet_that_a_person_has_taken_out_or_updated() {
+    let detached = cluster_with_detached_base().await;
+    detached.deploy("built --retire-base").await.succeeds();
+
+    let updated = cluster_with_retired_base().await;
+    updated.world.with(|world| world.add_snapshot("update", Flaw::None));
+
+    for bench in [detached, updated] {
+        bench.deploy("--undo").await.succeeds();
+        assert!(!is_base_attached(&bench).await);
+    }
 }

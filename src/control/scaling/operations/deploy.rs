@@ -244,6 +244,8 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member, price_note: &str) -> Opti
         Some(format!("{name} leaves the load balancer again, and keeps running"))
     } else if rollout.must_retire_base() {
         Some(format!("One more clone{price_note} {retired}"))
+    } else if rollout.record.returns_base && rollout.is_rolling_back() {
+        Some(format!("First, {name} returns to the load balancer, because it runs that version"))
     } else if rollout.record.returns_base {
         Some(format!("As soon as the canary has passed, {name} returns to the load balancer"))
     } else if rollout.record.retires_base && rollout.is_at_canary() && base.is_in_rotation() {
@@ -379,6 +381,11 @@ fn warn_of_detached_base(deployment: &Deployment, rollout: &Rollout<'_>) -> Opti
         (true, false) => Some(format!(
             "{name} stays outside the load balancer. With --retire-base, it returns if the version \
              works"
+        )),
+        (false, true) if rollout.is_rolling_back() => Some(format!(
+            "{name} returns as it is now. If you have changed it since it left, take it out again \
+             with `{}`",
+            rollout.observation.command_for("detach", &base.droplet)
         )),
         (false, true) => Some(format!(
             "{name} returns as it is now. If you have changed it since that snapshot, run \

@@ -196,6 +196,11 @@ impl Run {
         // The base droplet is back, however the wait ends. If this fails, `detach` writes the tag.
         let _ = release_tags::write_milestone(&work, Milestone::BaseReturned, rollout).await;
 
+        // Waiting for its health check would delay the successors of the bad clones.
+        if rollout.is_rolling_back() {
+            return Ok(Done::new(&base.droplet.name, BACK_UNCHECKED));
+        }
+
         let results = HealthResults::Any;
         match outside::wait_until_back(&work, observation, base, results, Meanwhile::HandOver).await
         {

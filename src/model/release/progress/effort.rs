@@ -146,7 +146,7 @@ impl Rollout<'_> {
     fn attach_duration(&self) -> Duration {
         let problem = self.observation.base_member().and_then(BaseProblem::of);
         let is_to_come = matches!(problem, Some(BaseProblem::Outside | BaseProblem::HealthUnknown));
-        if self.returns_base() && is_to_come {
+        if self.returns_base() && is_to_come && !self.is_rolling_back() {
             self.spec.timing.metrics_step / 2
         } else {
             Duration::ZERO

@@ -169,8 +169,11 @@ impl Deployment {
             base_image,
             retires_base,
             is_strict: self.is_strict,
-            returns_base: kind == ReleaseKind::Release
-                && self.returns_base(retires_base, observation),
+            returns_base: match kind {
+                ReleaseKind::Release => self.returns_base(retires_base, observation),
+                ReleaseKind::Undo => observation.has_retired_base_with(self.version().image),
+                ReleaseKind::Cancel | ReleaseKind::Repair => false,
+            },
             ..ReleaseRecord::implied(&release, observation.at)
         };
         Ok((release, record))

@@ -28,6 +28,11 @@ impl Rollout<'_> {
         if self.needs_lasting_clone() {
             self.room_without(&additions, LASTING)?;
         }
+        // Once the base droplet serves again, a bad clone can leave to make room.
+        let gains_room = self.must_return_base() && self.observation.count() == self.policy.max;
+        if gains_room && self.observation.serving().count() >= self.policy.min {
+            return Ok(());
+        }
         if additions.is_empty() || self.room_without(&additions, TEMPORARY).is_err() {
             self.next_replaced()?;
         }

@@ -1,6 +1,9 @@
 //! A base droplet that was taken out for an update returns as soon as its version is accepted, so
 //! that it carries its share while the clones are replaced. If the version is given up after all,
 //! the base droplet leaves again like a bad clone.
+//!
+//! A rollback first puts back a base droplet that a release has retired, if that still runs the
+//! earlier version, because no clone could serve it sooner.
 
 use std::collections::BTreeSet;
 
@@ -19,23 +22,34 @@ impl Observation {
         let has_left_again = is_out_by_hand && self.has_reached(Milestone::BaseReturned, record);
         record.returns_base && !has_left_again
     }
+
+    /// Returns true if a release has taken the base droplet out, it runs this snapshot, and nothing
+    /// shows that a person has updated it since.
+    pub(crate) fn has_retired_base_with(&self, image: u64) -> bool {
+        let Some(base) = self.base_member() else { return false };
+        let is_retired = base.stage().is_detached() && base.droplet.has_tag(RETIRED_TAG);
+        let is_updated = self.snapshot_request().is_some()
+            || self.snapshots.iter().any(|snapshot| self.is_update_of_base(snapshot.id));
+        is_retired && !is_updated && self.base_image() == Some(image)
+    }
 }
 
 impl<'a> Rollout<'a> {
-    pub(super) fn must_return_base(&self) -> bool {
+    pub(crate) fn must_return_base(&self) -> bool {
         let is_out = |base: &Member| {
             base.stage().is_detached()
                 || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG))
         };
-        let is_accepted = self.release.state == ReleaseState::Accepted;
-        is_accepted && self.returns_base() && self.observation.base_member().is_some_and(is_out)
+        let is_proven =
+            self.release.state == ReleaseState::Accepted || self.record.kind == ReleaseKind::Undo;
+        is_proven && self.returns_base() && self.observation.base_member().is_some_and(is_out)
     }
 
-    /// Returns true right after the canary's verdict. If the base droplet cannot return then, the
-    /// clones are replaced first, and it gets another attempt at the end.
+    /// Returns true right after the canary's verdict, and in a rollback. If the base droplet cannot
+    /// return then, the clones are replaced first, and it gets another attempt at the end.
     pub(super) fn must_return_base_first(&self) -> bool {
         self.must_return_base()
-            && self.is_round_of_canary()
+            && (self.is_round_of_canary() || self.is_rolling_back())
             && self.observation.release_backoffs.is_empty()
     }
 
