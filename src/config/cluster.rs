@@ -339,7 +339,7 @@ fn keys_needing_load_balancer(policy: &Policy) -> Vec<String> {
     if policy.forecast != ForecastMode::Off {
         keys.push("forecast".to_owned());
     }
-    if policy.release.retires_base {
+    if policy.release.retires_base == Some(true) {
         keys.push("release.retire_base".to_owned());
     }
     keys

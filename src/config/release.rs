@@ -13,9 +13,9 @@ static RELEASE: Section = Section {
 pub fn read_release(input: &mut Input<'_>) -> ReleasePolicy {
     let retires_base = input.read(
         &RELEASE,
-        flag("retire_base").default(false),
+        flag("retire_base").optional("where that is possible").example(false),
         "Let a clone take the place of a base droplet that runs another version, like \
-         `--retire-base`.",
+         `--retire-base`. With `false`, it goes on serving.",
     );
     let mut read = |field, doc: &str| input.read(&RELEASE, field, doc);
     ReleasePolicy {

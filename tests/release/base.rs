@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dropscale::cluster::Metric;
+use dropscale::cluster::{Metric, Release, ReleaseState};
 use dropscale::scaling::Change;
 use dropscale::simulator::Flaw;
 
@@ -63,7 +63,7 @@ async fn a_version_that_nothing_serves_is_reported_and_repaired() {
 #[tokio::test(start_paused = true)]
 async fn a_retired_base_droplet_returns_only_with_a_fresh_snapshot_or_by_hand() {
     let mut bench = cluster(1, "");
-    (bench.configure().max, bench.configure().release.retires_base) = (6, true);
+    (bench.configure().max, bench.configure().release.retires_base) = (6, Some(true));
     let extremes = watch(&bench);
     let is_attached = async || {
         let base = bench.look().await.members.remove(0);
@@ -198,5 +198,63 @@ async fn a_rollback_leaves_out_a_base_droplet_that_a_person_has_taken_out_or_upd
     for bench in [detached, updated] {
         bench.deploy("--undo").await.succeeds();
         assert!(!is_base_attached(&bench).await);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_droplet_leaves_by_default_even_if_its_successor_takes_the_last_place() {
+    let mut bench = cluster(2, "");
+    bench.configure().max = 4;
+    bench.start("built --yes").await;
+    bench.serve().await;
+    assert_eq!(
+        (bench.versions(), is_base_attached(&bench).await),
+        (vec!["built".into(); 3], false)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_default_does_not_block_a_release_that_has_lost_its_room() {
+    let mut bench = cluster(1, "");
+    bench.start("built --extra --yes").await;
+    bench.configure().max = 2;
+    bench.deploy("built --yes").await.succeeds();
+    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec!["built".into()], true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn continuing_a_release_keeps_its_decision_about_the_base_droplet() {
+    let bench = cluster(1, "");
+    bench.start("built").await;
+    bench.deploy("built --yes").await.succeeds();
+    assert!(is_base_attached(&bench).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_the_base_droplet_stays_if_no_new_version_arrives() {
+    let bench = cluster(1, "");
+    bench.world.with(|world| world.add_built_image("broken", Flaw::Errors));
+    bench.world.with(|world| world.add_built_image("next", Flaw::None));
+    bench.deploy("built").await.succeeds();
+
+    bench.deploy("built --renew --yes").await.succeeds();
+    bench.deploy("broken --yes").await.fails();
+    bench.start("next --yes").await;
+    bench.deploy("--undo --yes").await.succeeds();
+    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec!["built".into()], true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_retires_a_bad_base_droplet_by_default_at_any_stage_of_its_release() {
+    for (version, has_verdict) in [("a", false), ("a", true), ("bad", true)] {
+        let bench = cluster(1, "");
+        bench.start(&format!("{version} --fresh")).await;
+        if has_verdict {
+            let is_judged = |release: &Release| release.state != ReleaseState::Trial;
+            bench.serve_until(|seen| seen.release.as_ref().is_some_and(is_judged)).await;
+        }
+        bench.deploy("--undo --yes").await.succeeds();
+        let end = (bench.versions(), is_base_attached(&bench).await);
+        assert_eq!(end, (vec![OLD.into(); 2], false), "{version} {has_verdict}");
     }
 }

@@ -68,7 +68,7 @@ impl Bench {
     }
 
     /// Returns the request for arguments such as `a --extra`. `--fresh` says that the snapshot was
-    /// taken for it.
+    /// taken for it, and `--yes` decides about the base droplet as the command does.
     pub async fn request(&self, line: &str) -> Deployment {
         let (seen, words) = (self.look().await, line.split(' ').collect::<Vec<_>>());
         let size = words.iter().find_map(|word| word.strip_prefix("--size="));
@@ -79,12 +79,16 @@ impl Bench {
         };
         let deployment =
             if words.contains(&"--renew") { deployment.renewing() } else { deployment };
-        Deployment {
+        let deployment = Deployment {
             is_fresh: words.contains(&"--fresh"),
             is_strict: words.contains(&"--strict"),
             ..deployment
         }
-        .with_options(words.contains(&"--extra"), words.contains(&"--retire-base").then_some(true))
+        .with_options(words.contains(&"--extra"), words.contains(&"--retire-base").then_some(true));
+        if words.contains(&"--yes") {
+            return deployment.with_default_retirement(&seen, &self.spec, &self.policy);
+        }
+        deployment
     }
 
     pub async fn deploy(&self, line: &str) -> Story {

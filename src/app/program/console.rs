@@ -539,6 +539,14 @@ impl Console {
         }
     }
 
+    /// Asks a question to which an empty answer is a yes. The end of the input is a no.
+    pub fn recommend(self, question: &str) -> bool {
+        let mut answer = String::new();
+        let asked = self.prompt(&format!("{question} [Y/n]"));
+        let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));
+        matches!((read, answer.trim().to_lowercase().as_str()), (Ok(1..), "" | "y" | "yes"))
+    }
+
     /// Asks for a value. An empty answer means the default.
     pub fn ask(self, question: &str, default: &str) -> Result<String, Failure> {
         self.prompt(&format!("{question} [{default}]:"))?;

@@ -94,8 +94,9 @@ pub struct Policy {
 /// How versions are released.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReleasePolicy {
-    /// Whether a base droplet that runs another version leaves the load balancer.
-    pub retires_base: bool,
+    /// Whether a base droplet that runs another version leaves the load balancer. `None` means
+    /// wherever a clone can take its place.
+    pub retires_base: Option<bool>,
     /// By how many percentage points the new droplets' server errors may rise. Like each limit,
     /// `None` if it is off.
     pub error_rise: Option<f64>,
@@ -114,7 +115,7 @@ pub struct ReleasePolicy {
 impl Default for ReleasePolicy {
     fn default() -> Self {
         Self {
-            retires_base: false,
+            retires_base: None,
             error_rise: Some(1.0),
             max_errors: Some(20.0),
             client_error_rise: Some(50.0),

@@ -40,6 +40,7 @@ pub(crate) use rollout::{Rollout, is_replaceable};
 pub use snapshots::SnapshotRetention;
 pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unused_snapshots};
 pub(crate) use step::base_problem::BaseProblem;
+pub(crate) use step::base_retirement::RetirementObstacle;
 pub use step::blockage::Blockage;
 pub(crate) use step::next_step;
 pub(crate) use step::pace::{LoadWait, PacedStep, next_paced_step};

@@ -151,8 +151,10 @@ impl<'a> Rollout<'a> {
     }
 
     pub fn must_retire_base(&self) -> bool {
-        let is_requested = self.record.retires_base && self.other_base().is_some();
-        is_requested || self.returned_bad_base().is_some()
+        let Some(base) = self.other_base() else { return false };
+        self.record.retires_base
+            || self.returned_bad_base().is_some()
+            || self.retires_by_default(base)
     }
 
     /// Returns true if the base droplet waits outside, to serve this version once it is accepted.

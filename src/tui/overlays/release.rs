@@ -53,17 +53,19 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
         return vec![Effect::overlay(List::new("The maximum is reached", vec![allow]))];
     }
 
-    let Some(retiring) = deployment.with_retirement(observation, spec, policy) else {
+    let Some(choice) = deployment.retirement_choice(observation, spec, policy) else {
         return confirm(deployment);
     };
-    let is_urgent = deployment.leaves_rejected_base(observation, spec, policy);
-    let serve = option_entry("Let it go on serving", deployment);
-    let retire = option_entry("Let a clone take its place", retiring);
-    let list = if is_urgent {
-        List::new("The base droplet runs the bad version", vec![retire, serve])
+    let title = if choice.is_base_bad {
+        "The base droplet runs the bad version"
     } else {
-        List::new("The base droplet runs another version", vec![serve, retire])
+        "The base droplet runs another version"
     };
+    let retires_by_default = choice.retires_by_default();
+    let serve = option_entry("Let it go on serving", choice.keeping);
+    let retire = option_entry("Let a clone take its place", choice.retiring);
+    let entries = if retires_by_default { vec![retire, serve] } else { vec![serve, retire] };
+    let list = List::new(title, entries);
     vec![Effect::overlay(list)]
 }
 

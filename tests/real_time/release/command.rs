@@ -26,7 +26,7 @@ fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
         "{:?}",
         site.versions()
     );
-    site.run("deploy --undo --yes", 0).says("web-snapshot is in use again");
+    site.run("deploy --undo --retire-base=false --yes", 0).says("web-snapshot is in use again");
     assert_eq!(site.versions(), ["web-snapshot"]);
     site.run("deploy web-snapshot --retire-base --yes", 0);
     assert_eq!(site.api.members(), site.api.droplets()[1..]);
@@ -46,7 +46,7 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "--undo"], "n\nn\n");
     assert!(shown.contains("Roll back to snap? [y/N]"), "{shown}");
     site.run("deploy --undo --yes", 0);
-    assert_eq!(site.versions(), ["snap"]);
+    assert_eq!(site.versions(), ["snap"; 2]);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn the_plan_names_snapshot_size_and_price() {
     site.api.world.with(|world| world.add_built_image("built", Flaw::None));
     let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "built"], "y\nn\n");
     assert!(
-        shown.contains("take its place? [y/N]") && shown.contains("One more clone ($12.00/mo)"),
+        shown.contains("take its place? [Y/n]") && shown.contains("One more clone ($12.00/mo)"),
         "{shown}"
     );
     assert!(site.api.is_unchanged());

@@ -1,5 +1,6 @@
 //! Releases, through the program.
 
+mod base;
 mod busy;
 mod command;
 mod haproxy;

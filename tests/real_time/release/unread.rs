@@ -31,7 +31,7 @@ fn the_commands_say_why_a_release_is_blocked() {
         .says("(HTTP 400)")
         .says("dropscale rollback --from ");
     site.run("deploy --undo --yes", 0);
-    assert_eq!(site.versions(), ["snap"]);
+    assert_eq!(site.versions(), ["snap"; 2]);
 }
 
 /// The API tells the client to wait, so that the limiter holds the poll back on a machine of any speed.

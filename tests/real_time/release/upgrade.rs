@@ -37,7 +37,7 @@ fn interrupt_release(launch: Launch, flaw: Flaw, started: usize) -> Site {
     let site = Site::new(CLONES.try_into().unwrap(), "max = 8\nrelease.min_requests = 10\n");
     site.api.world.with(|world| world.add_built_image("new", flaw));
 
-    let deploy = Running::start(site.command_of(launch, "deploy new --yes"));
+    let deploy = Running::start(site.command_of(launch, "deploy new --retire-base=false --yes"));
     poll::until("the new clones", || {
         site.versions().iter().filter(|version| *version == "new").count() >= started
     });

@@ -285,7 +285,19 @@ fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Pa
 
     let deployment = args.deployment(image, observation, &context.cluster.spec);
     let deployment = deployment.map_err(|refusal| context.sentence(&refusal.to_string()))?;
-    Ok(Request::Operate(Change::Deploy(deployment.ok_or("There is no release to roll back")?)))
+    let deployment = deployment.ok_or("There is no release to roll back")?;
+    Ok(request_release(deployment, context, observation))
+}
+
+fn request_release(
+    deployment: Deployment,
+    context: &Context,
+    observation: &Observation,
+) -> Request {
+    let cluster = context.cluster;
+    let deployment =
+        deployment.with_default_retirement(observation, &cluster.spec, &cluster.policy);
+    Request::Operate(Change::Deploy(deployment))
 }
 
 /// Turns a rollback into a press of the rollback key, if that key would do the same.
@@ -295,7 +307,7 @@ fn request_rollback(rollback: Deployment, context: &Context, observation: &Obser
     if is_same_as_key {
         Request::Press(KeyAction::RollBack)
     } else {
-        Request::Operate(Change::Deploy(rollback))
+        request_release(rollback, context, observation)
     }
 }
 

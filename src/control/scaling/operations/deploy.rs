@@ -421,10 +421,9 @@ fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
     } else {
         "another version"
     };
-    let advice = if rollout.spec.has_load_balancer() {
-        "With --retire-base, a clone takes its place"
-    } else {
-        "Update it by hand"
+    let advice = match rollout.retirement_obstacle() {
+        Some(obstacle) => format!("It {obstacle}"),
+        None => "With --retire-base, a clone takes its place".to_owned(),
     };
     format!("the base droplet {name} goes on serving {version}. {advice}")
 }

@@ -42,6 +42,7 @@ impl ReleaseKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "one letter of the tag each")]
 pub struct ReleaseRecord {
     /// The start of the cluster's first release. A deleted cluster with the same prefix had another
     /// one.
@@ -66,6 +67,9 @@ pub struct ReleaseRecord {
     pub base_image: Option<u64>,
     /// Whether the base droplet leaves the load balancer if it runs another version.
     pub retires_base: bool,
+    /// Whether the base droplet also leaves without `retires_base`, as long as nothing prevents that.
+    #[serde(skip)]
+    pub prefers_retirement: bool,
     /// Whether the base droplet returns to the load balancer if the version is accepted.
     pub returns_base: bool,
     /// Whether a version that cannot be checked is rejected.
@@ -92,6 +96,7 @@ impl ReleaseRecord {
             previous: None,
             base_image: None,
             retires_base: false,
+            prefers_retirement: false,
             returns_base: false,
             is_strict: false,
             minutes: None,
@@ -149,6 +154,7 @@ impl ReleaseRecord {
             previous,
             base_image,
             retires_base: options.contains('r'),
+            prefers_retirement: options.contains('p'),
             returns_base: options.contains('a'),
             is_strict: options.contains('s'),
             minutes,
@@ -182,6 +188,9 @@ impl ReleaseRecord {
         let mut letters = String::new();
         if self.retires_base {
             letters.push('r');
+        }
+        if self.prefers_retirement {
+            letters.push('p');
         }
         if self.returns_base {
             letters.push('a');
@@ -239,6 +248,7 @@ mod tests {
                 previous: rng.bool().then(|| release.in_use.clone()),
                 base_image: rng.bool().then_some(release.other.image),
                 retires_base: rng.bool(),
+                prefers_retirement: rng.bool(),
                 returns_base: rng.bool(),
                 is_strict: rng.bool(),
                 minutes: rng.bool().then_some(99_999),

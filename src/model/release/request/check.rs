@@ -62,7 +62,7 @@ impl Deployment {
 
         let retires_by_default = match running {
             Some(running) if self.is_rollback() => running.record.retires_base,
-            _ => policy.release.retires_base,
+            _ => policy.release.retires_base == Some(true),
         };
         let retires_base = self.retires_base.unwrap_or(retires_by_default);
         self.check_new(retires_base, observation, spec, policy)
@@ -121,8 +121,12 @@ impl Deployment {
             || (has_new_retirement
                 && running.is_at_canary()
                 && self.returns_base(retires_base, running.observation));
+        // Whoever started a release has decided about its base droplet, but not for a rollback.
+        let is_preferred =
+            running.record.prefers_retirement || (self.prefers_retirement && self.is_rollback());
         let record = ReleaseRecord {
             retires_base,
+            prefers_retirement: is_preferred && self.retires_base.is_none(),
             returns_base,
             is_strict: running.record.is_strict || self.is_strict,
             ..running.record.clone()
@@ -168,6 +172,7 @@ impl Deployment {
             previous,
             base_image,
             retires_base,
+            prefers_retirement: self.prefers_retirement,
             is_strict: self.is_strict,
             returns_base: match kind {
                 ReleaseKind::Release => self.returns_base(retires_base, observation),

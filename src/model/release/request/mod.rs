@@ -2,11 +2,13 @@
 //! exists, and again under the lock.
 //!
 //! `named_rollback` decides what `rollback --from` does, and a `renewal` keeps the version in use.
+//! `retirement` decides about a base droplet that would go on serving another version.
 
 mod check;
 mod feasible;
 pub(super) mod named_rollback;
 mod renewal;
+mod retirement;
 
 pub(crate) use check::ReleaseStart;
 
@@ -14,7 +16,7 @@ use super::{Rollout, is_replaceable};
 use crate::model::cluster::{
     ClusterSpec, Image, Member, Observation, Release, ReleaseKind, ReleaseState, Role, Version,
 };
-use crate::model::policy::{Policy, Refusal};
+use crate::model::policy::Refusal;
 use crate::util::advice;
 
 /// A release that a person starts.
@@ -36,6 +38,8 @@ pub struct Deployment {
     /// Whether the base droplet leaves if it runs another version. `None` means as in the running
     /// release, or as configured.
     pub retires_base: Option<bool>,
+    /// Whether the base droplet leaves by default. Unlike `retires_base`, that never blocks a release.
+    pub prefers_retirement: bool,
 }
 
 /// The ID of a snapshot that does not exist yet.
@@ -200,6 +204,7 @@ impl Deployment {
             is_strict: false,
             is_resumed: false,
             retires_base: None,
+            prefers_retirement: false,
         }
     }
 
@@ -209,43 +214,6 @@ impl Deployment {
     pub fn with_options(mut self, has_extra: bool, retires_base: Option<bool>) -> Self {
         self.release.has_extra |= has_extra;
         Self { retires_base, ..self }
-    }
-
-    /// Returns the request with `--retire-base`, if that is undecided, possible and has an effect.
-    pub(crate) fn with_retirement(
-        &self,
-        observation: &Observation,
-        spec: &ClusterSpec,
-        policy: &Policy,
-    ) -> Option<Self> {
-        let is_decided = self.retires_base.is_some()
-            || policy.release.retires_base
-            || observation.releasing.is_some();
-        if is_decided {
-            return None;
-        }
-
-        let retiring = Self { retires_base: Some(true), ..self.clone() };
-        let Ok(ReleaseStart::Write(after)) = retiring.check(observation, spec, policy) else {
-            return None;
-        };
-        let rollout = Rollout::running(&after, spec, policy)?;
-        let makes_difference = rollout.must_retire_base();
-        makes_difference.then_some(retiring)
-    }
-
-    /// Returns true if the base droplet would serve a version that is rejected by then, unless it
-    /// is retired.
-    pub(crate) fn leaves_rejected_base(
-        &self,
-        observation: &Observation,
-        spec: &ClusterSpec,
-        policy: &Policy,
-    ) -> bool {
-        let Ok(ReleaseStart::Write(after)) = self.check(observation, spec, policy) else {
-            return false;
-        };
-        after.outdated_base().is_some_and(|base| after.runs_rejected(base))
     }
 
     pub fn version(&self) -> &Version {

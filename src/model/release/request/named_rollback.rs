@@ -147,6 +147,23 @@ impl NamedRollback {
         Err(self.explain_absence(release, observation))
     }
 
+    /// Returns the rollback that only retires the base droplet, if that still serves the snapshot
+    /// after its rollback, and neither the setting nor the cluster prevents that.
+    pub(crate) fn default_retirement(
+        self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> Option<Deployment> {
+        if policy.release.retires_base == Some(false) {
+            return None;
+        }
+        let retiring = Self { retires_base: true, ..self };
+        let deployment = retiring.deployment(observation, spec, policy).ok()?;
+        let preferring = Deployment { prefers_retirement: true, ..deployment };
+        preferring.would_retire_base(observation, spec, policy).then_some(preferring)
+    }
+
     /// Fails if an older snapshot with the requested name is in use or on trial.
     fn require_no_namesake(
         self,

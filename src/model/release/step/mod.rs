@@ -7,6 +7,7 @@
 //! where a release cannot go on, and `withdrawal` ends one that an overload keeps from being judged.
 
 pub(super) mod base_problem;
+pub(super) mod base_retirement;
 mod base_return;
 pub(crate) mod batches;
 pub(super) mod blockage;

@@ -38,7 +38,7 @@ impl Plan {
             (own.targets.clone(), own.own_metrics.clone());
         (self.policy.scale_up, self.policy.scale_down) = Default::default();
         self.policy.stabilization_down = Duration::from_secs(60);
-        self.policy.release.retires_base = false;
+        self.policy.release.retires_base = None;
         // One removal can take as long as a job.
         self.chaos += LONGEST_JOB;
         for actor in self

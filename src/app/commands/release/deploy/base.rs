@@ -1,8 +1,11 @@
-//! The base droplet after a release that should have put it back. The release has succeeded without
-//! it, but a person has to look after it.
+//! The base droplet after a release that should have put it back, or taken it out. The release has
+//! ended without that, so a person has to look after it.
 
-use crate::model::cluster::{LoadBalancer, Observation};
-use crate::model::release::BaseProblem;
+use serde_json::{Value, json};
+
+use crate::model::cluster::{ClusterSpec, LoadBalancer, Observation};
+use crate::model::policy::Policy;
+use crate::model::release::{BaseProblem, RetirementObstacle};
 
 /// A base droplet that is not known to serve again.
 pub struct MissingBase {
@@ -51,4 +54,22 @@ impl MissingBase {
     pub fn describe(&self) -> String {
         format!("The base droplet {}. {}", self.problem, self.remedy)
     }
+}
+
+/// Says why the base droplet still serves another version than the one in use, if it has to.
+pub fn explain_outdated_base(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Option<String> {
+    let name = &observation.outdated_base()?.droplet.name;
+    let obstacle = RetirementObstacle::find(observation, spec, policy)?;
+    Some(format!("The base droplet {name} {obstacle}"))
+}
+
+/// Returns the base droplet for the JSON document, if it serves another version than the one in use.
+pub fn outdated_base_as_json(observation: &Observation) -> Option<Value> {
+    let droplet = &observation.outdated_base()?.droplet;
+    let snapshot = observation.base_image().map(|image| observation.image_name(image));
+    Some(json!({ "id": droplet.id, "name": droplet.name, "snapshot": snapshot }))
 }

@@ -12,7 +12,7 @@ mod steps;
 use clap::Args;
 use serde_json::json;
 
-use crate::app::commands::scaling::scale::{CONFIRMED, Preview, add_command_flags};
+use crate::app::commands::scaling::scale::{CONFIRMED, Preview, add_command_flags, may_offer};
 use crate::app::commands::steps::{repeat_remarks, reporter};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, safe};
@@ -45,7 +45,8 @@ pub struct DeployArgs {
     /// Allow one droplet more than the maximum while clones are replaced
     #[arg(long)]
     pub extra: bool,
-    /// If the base droplet runs another version, let a clone take its place
+    /// If the base droplet runs another version, let a clone take its place [default: where that is
+    /// possible]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true")]
     pub retire_base: Option<bool>,
@@ -131,12 +132,9 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
 
     if args.keep_logs {
         let has_started = command.signals.is_some();
-        // Bad clones are removed by a rollback that succeeds, and by a release that fails.
-        let has_removed_bad_clones = if args.undo {
-            has_started && result == Ok(Exit::Done)
-        } else {
-            result == Ok(Exit::Failed)
-        };
+        // Bad clones are removed by a rollback that ends, and by a release that fails.
+        let has_removed_bad_clones =
+            if args.undo { has_started && result.is_ok() } else { result == Ok(Exit::Failed) };
         final_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
@@ -186,7 +184,7 @@ impl DeployCommand<'_> {
             },
             None => self.read_request(&observation).await?,
         };
-        let mut deployment = self.offer_retirement(requested, &observation);
+        let mut deployment = self.decide_retirement(requested, &observation);
         observation.require_base(session.spec()).map_err(Refusal::from)?;
 
         let mut plan = match self.plan(&deployment, &observation) {
@@ -381,28 +379,29 @@ impl DeployCommand<'_> {
         Ok(plan)
     }
 
-    /// Asks in a terminal whether a clone should take the place of a base droplet with another
-    /// version.
-    fn offer_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
+    /// Decides whether a clone takes the place of a base droplet with another version. A terminal
+    /// asks.
+    fn decide_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
         let Self { session, console, .. } = *self;
-        let may_ask = console.can_ask
-            && !self.is_confirmed()
-            && !session.dry_run
-            && !session.config.read_only;
-        if !may_ask {
-            return deployment;
-        }
         let policy = session.policy().in_force(observation);
-        let Some(retiring) = deployment.with_retirement(observation, session.spec(), &policy)
+        if !may_offer(self.is_confirmed(), session, console) {
+            return deployment.with_default_retirement(observation, session.spec(), &policy);
+        }
+        let Some(choice) = deployment.retirement_choice(observation, session.spec(), &policy)
         else {
             return deployment;
         };
 
-        let is_bad = deployment.leaves_rejected_base(observation, session.spec(), &policy);
-        let version = if is_bad { "the version that is rolled back" } else { "another version" };
+        let version =
+            if choice.is_base_bad { "the version that is rolled back" } else { "another version" };
         let question =
             &format!("The base droplet would go on serving {version}. Let a clone take its place?");
-        if console.confirm(question).is_ok() { retiring } else { deployment }
+        let is_accepted = if choice.retires_by_default() {
+            console.recommend(question)
+        } else {
+            console.confirm(question).is_ok()
+        };
+        if is_accepted { choice.retiring } else { choice.keeping }
     }
 
     fn is_confirmed(&self) -> bool {

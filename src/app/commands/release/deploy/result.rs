@@ -3,14 +3,16 @@
 use serde_json::{Value, json};
 
 use super::DeployCommand;
-use super::base::MissingBase;
+use super::base::{MissingBase, explain_outdated_base, outdated_base_as_json};
 use crate::app::commands::steps;
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::control::scaling::{Change, Plan, PlannedDroplets};
 use crate::control::worker::{ReleaseEnd, ReleaseError};
-use crate::model::cluster::{Observation, RETIRED_TAG, ReleaseKind, start_sentence};
+use crate::model::cluster::{
+    Member, Observation, RETIRED_TAG, ReleaseKind, short_list, start_sentence,
+};
 use crate::model::policy::{NotReleased, Warnings};
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
@@ -28,13 +30,17 @@ impl DeployCommand<'_> {
         let spec = self.session.spec();
         let (exit, why) = match (result, &observation) {
             (Ok(()), Some(observation)) => {
-                return self.report(Exit::Done, &describe_end(observation, spec), observation);
+                return self.report_in_use(
+                    &describe_end(observation, spec),
+                    deployment,
+                    observation,
+                );
             }
             (Err(ReleaseError::NotInUse), Some(observation)) => {
                 let text = self
                     .describe_failure(deployment, observation)
                     .with_remarks(&aftermath.remark());
-                return self.report(Exit::Failed, &text, observation);
+                return self.report(json!({}), Exit::Failed, &text, None, observation);
             }
             (Err(ReleaseError::Refused(refusal)), Some(observation)) if deployment.is_fresh => {
                 let policy = self.session.policy().in_force(observation);
@@ -160,7 +166,7 @@ impl DeployCommand<'_> {
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         if !self.session.dry_run {
-            return self.report(Exit::Done, text, observation);
+            return self.report_in_use(text, deployment, observation);
         }
 
         let empty_plan = Plan {
@@ -173,23 +179,39 @@ impl DeployCommand<'_> {
             limit: None,
         };
         let preview = self.preview(empty_plan, deployment);
-        self.report_with(preview.document, Exit::Done, text, observation)
+        self.report(preview.document, Exit::Done, text, None, observation)
     }
 
-    fn report(
+    /// Reports that the requested version is in use. That is a failure for a rollback whose bad
+    /// version is still served, unless the user has decided about the base droplet.
+    fn report_in_use(
         &self,
-        exit: Exit,
         text: &Message,
+        deployment: &Deployment,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
-        self.report_with(json!({}), exit, text, observation)
+        let mut exit = Exit::Done;
+        let mut text = text.clone();
+        if deployment.retires_base.is_none()
+            && let Some(remark) = describe_remains(deployment, observation)
+        {
+            exit = Exit::Failed;
+            text = text.and(&remark);
+        }
+
+        let remedy = self
+            .describe_missing_base(observation)
+            .or_else(|| self.describe_outdated_base(deployment, observation));
+        self.report(json!({}), exit, &text, remedy, observation)
     }
 
-    fn report_with(
+    /// `remedy` is the last line, and says what is left to do about the base droplet.
+    fn report(
         &self,
         mut document: Value,
         exit: Exit,
         message: &Message,
+        remedy: Option<String>,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
@@ -197,7 +219,7 @@ impl DeployCommand<'_> {
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
         let mut message = message.map(|text| self.session.command_flags.complete(text));
         let text = message.to_string();
-        let remedy = self.describe_missing_base(exit, observation);
+        let remedy = remedy.map(|text| self.session.command_flags.complete(&text));
         document["success"] = json!(exit == Exit::Done);
         document["msg"] = match &remedy {
             Some(remedy) => json!(format!("{text}. {remedy}")),
@@ -205,6 +227,9 @@ impl DeployCommand<'_> {
         };
         document["release"] = json!(observation.release);
         document["progress"] = json!(progress);
+        if let Some(base) = outdated_base_as_json(observation) {
+            document["outdated_base"] = base;
+        }
 
         if self.console.is_live() {
             message.headline = start_sentence(&message.headline, Some(observation));
@@ -226,14 +251,45 @@ impl DeployCommand<'_> {
     }
 
     /// Says what to do about a base droplet that this command's release could not put back.
-    fn describe_missing_base(&self, exit: Exit, observation: &Observation) -> Option<String> {
-        let has_released = exit == Exit::Done && self.signals.is_some();
+    fn describe_missing_base(&self, observation: &Observation) -> Option<String> {
+        let has_released = self.signals.is_some();
         if !has_released {
             return None;
         }
-        let missing = MissingBase::find(observation)?;
-        Some(self.session.command_flags.complete(&missing.describe()))
+        Some(MissingBase::find(observation)?.describe())
     }
+
+    /// Says why the base droplet could not leave, unless it is meant to go on serving.
+    fn describe_outdated_base(
+        &self,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> Option<String> {
+        let policy = self.session.policy().in_force(observation);
+        let is_kept = deployment.retires_base.or(policy.release.retires_base) == Some(false);
+        let brings_no_version = deployment.is_renewal() || deployment.is_rollback();
+        if is_kept || (brings_no_version && observation.rejected_image_of_base().is_none()) {
+            return None;
+        }
+        explain_outdated_base(observation, self.session.spec(), &policy)
+    }
+}
+
+/// Names the droplets that still get work with the version that a rollback has left.
+fn describe_remains(deployment: &Deployment, observation: &Observation) -> Option<String> {
+    let image = deployment.release.other.image;
+    if !deployment.is_rollback() || observation.rejection(image).is_none() {
+        return None;
+    }
+
+    let mut remains: Vec<&Member> = observation.members.iter().collect();
+    remains.retain(|it| it.is_in_rotation() && observation.image_of(it) == Some(image));
+    if remains.is_empty() {
+        return None;
+    }
+    let names = short_list(&remains, |member| member.droplet.name.clone());
+    let version = observation.image_label(image);
+    Some(format!("The rollback is incomplete, because {version} is still served by {names}"))
 }
 
 /// Says that a release has left the base droplet outside the load balancer.

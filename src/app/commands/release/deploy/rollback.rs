@@ -57,7 +57,12 @@ impl DeployArgs {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> Result<Deployment, NoRollback> {
-        let deployment = rollback.deployment(observation, spec, policy)?;
+        let deployment = match rollback.deployment(observation, spec, policy) {
+            Err(why @ NoRollback::Rejected { .. }) if self.retire_base.is_none() => {
+                rollback.default_retirement(observation, spec, policy).ok_or(why)?
+            }
+            result => result?,
+        };
         Ok(deployment.with_options(self.extra, self.retire_base))
     }
 }
@@ -89,7 +94,8 @@ impl DeployCommand<'_> {
         observation: &Observation,
     ) -> Result<Deployment, NoRollback> {
         let session = self.session;
-        self.args.deployment_for(rollback, observation, session.spec(), session.policy())
+        let policy = session.policy().in_force(observation);
+        self.args.deployment_for(rollback, observation, session.spec(), &policy)
     }
 
     /// Returns what has become of the snapshot, if another release came between the plan and the
@@ -122,7 +128,9 @@ impl DeployCommand<'_> {
         let remark = remark_on_base(rollback, observation, spec).unwrap_or_default();
         let text = Message::new(why.to_string()).and("Nothing was changed").with_remarks(&remark);
         let in_use = observation.version_in_use(spec).map_err(Refusal::from)?;
-        self.report_unchanged(&text, &rollback.keeping(&in_use, observation), observation)
+        let deployment =
+            rollback.keeping(&in_use, observation).with_options(false, self.args.retire_base);
+        self.report_unchanged(&text, &deployment, observation)
     }
 }
 

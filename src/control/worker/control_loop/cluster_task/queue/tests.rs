@@ -91,6 +91,7 @@ fn release(number: u64, lacks_snapshot: bool) -> WaitingChange {
         is_strict: false,
         is_resumed: false,
         retires_base: None,
+        prefers_retirement: false,
     };
     Operation::requested(Change::Deploy(deployment)).into()
 }

@@ -1,0 +1,106 @@
+//! What `deploy` and `rollback` do about the base droplet without `--retire-base`.
+
+use dropscale::cluster::PROTECT_TAG;
+use dropscale::simulator::Flaw;
+
+use super::site::Site;
+
+const RETIREMENT: &str = "takes the place of base";
+
+impl Site {
+    /// A cluster with the snapshot `built`, which is not from its base droplet.
+    pub(super) fn with_built_image(clones: u32, settings: &str) -> Self {
+        let site = Self::new(clones, settings);
+        site.api.world.with(|world| world.add_built_image("built", Flaw::None));
+        site
+    }
+
+    fn is_base_serving(&self) -> bool {
+        self.api.members().contains(&"base".to_owned())
+    }
+}
+
+#[test]
+fn a_release_retires_the_base_droplet_and_its_rollback_puts_it_back() {
+    let site = Site::with_built_image(0, "");
+    let released = site.run("deploy built --yes", 0);
+    assert_eq!((site.versions(), site.is_base_serving()), (vec!["built".to_owned()], false));
+    assert_eq!(released.document.get("outdated_base"), None);
+
+    let rolled_back = site.run("rollback --yes -o text", 0);
+    rolled_back.says("First, base returns").says("take it out again with `dropscale detach base`");
+    assert!(!rolled_back.text.contains("dropscale deploy"), "{}", rolled_back.text);
+    assert_eq!((site.versions(), site.is_base_serving()), (vec!["snap".to_owned()], true));
+}
+
+#[test]
+fn the_flag_and_the_setting_keep_the_base_droplet_serving() {
+    for (setting, flag, retires) in [
+        ("", "", true),
+        ("", " --retire-base=false", false),
+        ("release.retire_base = false", "", false),
+        ("release.retire_base = false", " --retire-base", true),
+    ] {
+        let site = Site::with_built_image(1, setting);
+        let plan = site.run(&format!("deploy built --dry-run{flag}"), 0).text;
+        assert_eq!(plan.contains(RETIREMENT), retires, "{setting}{flag}: {plan}");
+    }
+}
+
+#[test]
+fn a_terminal_recommends_the_retirement() {
+    let site = Site::with_built_image(1, "");
+    for (typed, retires) in [("\nn\n", true), ("n\nn\n", false)] {
+        let shown = site.in_terminal("deploy built", typed);
+        assert!(shown.contains("Let a clone take its place? [Y/n]"), "{shown}");
+        assert_eq!(shown.contains(RETIREMENT), retires, "{shown}");
+    }
+    assert!(site.api.is_unchanged());
+}
+
+#[test]
+fn a_base_droplet_that_cannot_leave_is_named_last() {
+    let site = Site::with_built_image(1, "max = 2");
+    let document = site.run("deploy built --extra --yes", 0).document;
+    assert_eq!(document["outdated_base"]["name"], "base", "{document}");
+    assert_eq!(document["outdated_base"]["snapshot"], "snap", "{document}");
+
+    let text = site.run("deploy built --yes -o text", 0).text;
+    let (_, end) = text.split_once("Serving: ").unwrap();
+    assert!(end.contains("\nThe base droplet base cannot leave until there is room"), "{text}");
+}
+
+#[test]
+fn a_rollback_retires_a_base_droplet_with_the_bad_version() {
+    let site = Site::new(0, "");
+    site.run("deploy a --yes", 0);
+    site.run("rollback --yes", 0);
+    assert!(!site.is_base_serving());
+}
+
+#[test]
+fn a_rollback_fails_while_the_base_droplet_has_to_serve_the_bad_version() {
+    let site = Site::new(1, "");
+    site.run("deploy a --yes", 0);
+    site.run("limits --max 2 --until 1h --yes", 0);
+
+    for line in ["rollback --extra --yes", "rollback --from a --yes"] {
+        let ended = site.run(line, 1);
+        ended.says("a is still served by base").says("room for one more clone");
+        assert_eq!(ended.document["success"], false);
+    }
+    site.run("rollback --from a --retire-base=false --yes", 0);
+    assert_eq!((site.versions(), site.is_base_serving()), (vec!["snap".to_owned()], true));
+
+    site.run("limits --max 3 --until 1h --yes", 0);
+    site.run("rollback --from a --yes", 0);
+    assert!(!site.is_base_serving());
+}
+
+#[test]
+fn a_rollback_fails_while_a_protected_clone_serves_the_bad_version() {
+    let site = Site::with_built_image(0, "");
+    site.run("deploy built --yes", 0);
+    site.api.tag("web001", PROTECT_TAG);
+    site.run("rollback --yes", 1).says("built is still served by web001");
+}
