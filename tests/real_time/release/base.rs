@@ -4,6 +4,7 @@ use dropscale::cluster::PROTECT_TAG;
 use dropscale::simulator::Flaw;
 
 use super::site::Site;
+use crate::simulated_api::changes;
 
 const RETIREMENT: &str = "takes the place of base";
 
@@ -103,4 +104,20 @@ fn a_rollback_fails_while_a_protected_clone_serves_the_bad_version() {
     site.run("deploy built --yes", 0);
     site.api.tag("web001", PROTECT_TAG);
     site.run("rollback --yes", 1).says("built is still served by web001");
+}
+
+#[test]
+fn yes_does_not_let_a_resize_bring_back_the_version_of_the_base_droplet() {
+    let site = Site::with_built_image(0, "");
+    site.run("deploy --size s-4vcpu-8gb --dry-run --yes", 0);
+    site.run("deploy built --yes", 0);
+
+    let before = changes(site.api.requests());
+    site.run("deploy --size s-4vcpu-8gb --yes", 3)
+        .says("`dropscale deploy built --size s-4vcpu-8gb`");
+    assert_eq!(changes(site.api.requests()), before);
+
+    for line in ["deploy built --size s-4vcpu-8gb", "deploy"] {
+        site.run(&format!("{line} --dry-run --yes"), 0);
+    }
 }

@@ -33,3 +33,21 @@ fn a_job_may_roll_back_its_version_whatever_has_become_of_it() {
     assert_eq!(changes(site.api.requests()), before);
     assert_eq!(site.versions(), ["a"]);
 }
+
+#[test]
+fn yes_does_not_roll_back_the_good_version_after_a_rejection() {
+    let site = Site::with_built_image(0, "");
+    site.api.world.with(|world| world.add_built_image("bad", Flaw::Errors));
+    site.run("deploy built --yes", 0);
+    site.run("deploy bad --yes", 1);
+
+    let before = changes(site.api.requests());
+    for line in ["rollback --yes", "deploy --undo --yes"] {
+        site.run(line, 3).says("This also rolls back built").says("`dropscale rollback --from ");
+    }
+    let shown = site.in_terminal("rollback", "n\n");
+    assert!(shown.contains("also rolls back built") && shown.contains("snap? [y/N]"), "{shown}");
+    assert_eq!(changes(site.api.requests()), before);
+
+    site.run("rollback --from built --yes", 0).says("snap is in use again");
+}

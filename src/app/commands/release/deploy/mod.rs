@@ -8,6 +8,7 @@ mod result;
 mod rollback;
 mod snapshot;
 mod steps;
+mod unnamed_loss;
 
 use clap::Args;
 use serde_json::json;
@@ -197,6 +198,9 @@ impl DeployCommand<'_> {
             }
             Err(refusal) => return Err(refusal.into()),
         };
+        if self.args.yes && named.is_none() {
+            unnamed_loss::refuse(&deployment, &observation)?;
+        }
         let renews_later = self.plan_renewal(&mut plan, &deployment, &observation);
         let deleted = self.plan_snapshot_deletion(&mut plan, &deployment, &observation).await;
         if !self.confirm(plan, &deployment, &deleted)? {
