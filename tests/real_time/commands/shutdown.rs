@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use dropscale::simulator::{ApiError, ApiFault};
 
+use crate::poll;
 use crate::release::site::Site;
 use crate::simulated_api::scenario;
 
@@ -60,9 +61,10 @@ fn a_shutdown_that_is_cut_short_is_reported() {
     site.configure("shutdown = '1s'\n");
 
     // The simulator only deletes a droplet once its shutdown has ended.
-    let mut down = site.start("down --yes");
-    down.wait_for("it did not shut down in time");
     let clone = site.api.id("web001");
+    let down = site.start("down --yes");
+    let deletion = format!("DELETE /v2/droplets/{clone}");
+    poll::until("the deletion", || site.api.requests().iter().any(|it| it.starts_with(&deletion)));
     site.api.world.with(|world| world.delete_by_hand(clone));
 
     let ended = down.end();

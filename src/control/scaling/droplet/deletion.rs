@@ -104,9 +104,11 @@ async fn request_shutdown(removal: &Removal<'_>) -> Result<ShutdownRequest, Oper
         Err(_) => {}
     }
 
-    // A person may have protected the clone meanwhile.
-    if clone.check_removable(work).await?.is_none() {
-        return Ok(ShutdownRequest::DropletGone);
+    // A person may have protected the clone meanwhile, and the list of actions can be late.
+    match clone.check_removable(work).await? {
+        None => return Ok(ShutdownRequest::DropletGone),
+        Some(droplet) if droplet.is_off() => return Ok(ShutdownRequest::Made),
+        Some(_) => {}
     }
     work.check_lock().await?;
     if let Err(error) = work.run.cloud.shut_down(clone.id).await
@@ -141,8 +143,11 @@ pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
 
 async fn has_shutdown_action(removal: &Removal<'_>) -> Result<bool, CloudError> {
     let Removal { work, clone, .. } = *removal;
-    let is_shutdown =
-        |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
+    // The API reports whole seconds.
+    let since = clone.since.as_second();
+    let is_shutdown = |action: &DropletAction| {
+        action.kind == "shutdown" && action.started_at.as_second() >= since
+    };
     Ok(work.run.cloud.actions(clone.id).await?.iter().any(is_shutdown))
 }
 
