@@ -203,7 +203,10 @@ fn only_a_rollback_goes_before_the_canary_of_a_release() {
         screen.keys(keys);
         screen
     };
-    during_canary("t").expect("Starts before the rest of the release.");
+    let mut rollback = during_canary("t");
+    rollback.expect("The base droplet runs the bad version");
+    rollback.press(KeyCode::Enter);
+    rollback.expect("Starts before the rest of the release.");
 
     during_canary("D").expect("Starts after the running step of the release.");
 

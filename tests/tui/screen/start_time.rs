@@ -205,6 +205,26 @@ async fn a_waiting_release_is_withdrawn_with_its_own_key() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_list_and_the_palette_retire_the_base_droplet_by_default() {
+    let bench = cluster(1, "");
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.screen.keys("Nbuilt");
+    terminal.screen.press(KeyCode::Enter);
+    terminal.screen.expect("The base droplet runs another version");
+    terminal.screen.press(KeyCode::Enter);
+    terminal.screen.expect("One more clone takes the place of web-base");
+
+    for (line, text) in [
+        ("deploy built", "One more clone takes the place of web-base"),
+        ("deploy built --retire-base=false", "web-base goes on serving"),
+    ] {
+        terminal.screen.press(KeyCode::Esc);
+        terminal.ask_for(line);
+        terminal.screen.expect(text);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_names_the_one_that_it_supersedes() {
     let bench = cluster(1, "");
     let mut terminal = Terminal::open(&bench).await;
