@@ -355,8 +355,11 @@ impl Living {
         planned_on: &Observation,
         machine: &mut Machine,
     ) {
-        let RandomRun { clock, world, checker, .. } = self.run.clone();
-        if args.retire_base == Some(true) {
+        let RandomRun { clock, world, checker, plan, .. } = self.run.clone();
+        let deployment = deployment
+            .with_options(args.extra, args.retire_base)
+            .with_default_retirement(planned_on, &plan.spec, &plan.policy.in_force(planned_on));
+        if args.retire_base == Some(true) || deployment.prefers_retirement {
             lock(&checker).requested.extend(planned_on.base.map(|base| base.0));
         }
         let longest = if self.rng.bool() { 300 } else { 3000 };
@@ -369,7 +372,6 @@ impl Living {
             lock(&checker).stops(&clock, caller);
         };
         let say = |text: &str| lock(&checker).note(&clock, text);
-        let deployment = deployment.with_options(args.extra, args.retire_base);
         let confirm =
             |named| lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
         let end = Box::pin(machine.release_and_delete_snapshots(
