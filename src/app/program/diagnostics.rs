@@ -4,6 +4,7 @@
 use std::fmt;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -45,7 +46,7 @@ pub fn start_service(global: &Global, flags: LogFlags, console: Console) {
 }
 
 /// Starts a log that is appended to a file. The file is opened for each line, so that it can be
-/// renamed at any time.
+/// renamed at any time. Only its owner can read a new file, because errors of commands can quote keys.
 pub fn start_file(
     path: &Path,
     global: &Global,
@@ -53,7 +54,7 @@ pub fn start_file(
     console: Console,
 ) -> Result<LogFile, Failure> {
     let path = path.to_owned();
-    let open = move || OpenOptions::new().create(true).append(true).open(&path);
+    let open = move || OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
     // A full or read-only disk must not stop a service.
     let failure = Arc::new(WriteFailure::default());
     if let Err(error) = open() {
