@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// What some tests need. They are ignored without the `cfg`, which is set if all of its programs
 /// are installed.
-const SERVERS: [(&str, &[&str]); 6] = [
+const SERVERS: [(&str, &[&str]); 7] = [
     ("has_sshd", &["sshd", "/usr/bin/ssh"]),
     ("has_haproxy", &["haproxy"]),
     (
@@ -15,6 +15,7 @@ const SERVERS: [(&str, &[&str]); 6] = [
         &["sshd", "/usr/bin/ssh", "haproxy", "nginx", "apache2", "caddy", "logrotate"],
     ),
     ("has_queue", &["redis-server", "redis-cli", "prometheus"]),
+    ("has_curl", &["curl"]),
     ("has_promtool", &["promtool"]),
     ("has_awks", &["/usr/bin/gawk", "/usr/bin/mawk", "/usr/bin/busybox", "/usr/bin/free"]),
 ];

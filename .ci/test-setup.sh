@@ -3,8 +3,8 @@
 
 # The tests of ssh, run, logs, top, releases and queues start real servers. On Debian and Ubuntu they must not be skipped.
 if [ -f /etc/debian_version ]; then
-  if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash gawk mawk busybox free redis-server prometheus promtool 2> /dev/null; then
-    .ci/apt-install openssh-server haproxy gawk mawk busybox procps redis-server prometheus
+  if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash curl gawk mawk busybox free redis-server prometheus promtool 2> /dev/null; then
+    .ci/apt-install openssh-server haproxy curl gawk mawk busybox procps redis-server prometheus
   fi
   if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ] || [ ! -x /usr/bin/caddy ] || [ ! -x /usr/sbin/logrotate ]; then
     .ci/apt-install nginx apache2 caddy logrotate

@@ -24,7 +24,7 @@ pub struct AutoArgs {
     /// localhost:9184
     #[arg(long, value_name = "ADDRESS", requires = "watch", value_parser = listen_address)]
     pub listen: Option<SocketAddr>,
-    /// File with the secret that requests to --listen must send to scale the cluster
+    /// File with the secret that requests to --listen must send to read or scale the cluster with op=
     #[arg(long, value_name = "FILE", requires = "listen")]
     pub secret_file: Option<PathBuf>,
 }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
+use super::redact;
 use crate::app::program::json::{info, operation, refused};
 use crate::control::scaling::{Change, Kind, Operation, OperationState};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
@@ -65,7 +66,8 @@ impl Function {
         Self { client, token_origin, droplets: Mutex::default() }
     }
 
-    /// Returns the document of an operation. Only trusted clients can change anything.
+    /// Returns the document of an operation. Only trusted clients can change anything, or see what
+    /// may contain a key.
     pub async fn run(
         &self,
         parameters: &Parameters,
@@ -98,9 +100,9 @@ impl Function {
         }
 
         match operation {
-            "info" => self.info(cluster).await,
+            "info" => self.info(cluster, is_trusted).await,
             "status" => {
-                let state = self.current_state(cluster)?;
+                let state = self.visible_state(cluster, is_trusted)?;
                 documents::status(&cluster.config, &state, &cluster.certificate_problems())
             }
             "auto" => {
@@ -115,11 +117,13 @@ impl Function {
         }
     }
 
-    async fn info(&self, running: &Running) -> Result<Value, String> {
-        let state = self.current_state(running)?;
+    async fn info(&self, running: &Running, is_trusted: bool) -> Result<Value, String> {
+        let state = self.visible_state(running, is_trusted)?;
+        let config =
+            if is_trusted { &running.config } else { &Arc::new(redact::config(&running.config)) };
         let observation = state.clusters[0].observation.as_ref().ok_or(documents::NOT_READ)?;
         let droplets = self.droplets(running).await?;
-        Ok(info(&running.config, &self.token_origin, observation, &droplets))
+        Ok(info(config, &self.token_origin, observation, &droplets))
     }
 
     async fn droplets(&self, running: &Running) -> DropletDocuments {
@@ -136,6 +140,11 @@ impl Function {
         let cached = CachedDroplets { read_at: Instant::now(), droplets: droplets.clone() };
         cache.insert(spec.name.clone(), cached);
         droplets
+    }
+
+    fn visible_state(&self, running: &Running, is_trusted: bool) -> Result<Arc<AppState>, String> {
+        let state = self.current_state(running)?;
+        Ok(if is_trusted { state } else { Arc::new(redact::state(&state)) })
     }
 
     /// Returns the state of a cluster, unless the last successful refresh is too old.

@@ -21,6 +21,7 @@ mod incident;
 mod metrics;
 mod notification;
 mod notify;
+mod redact;
 mod send;
 mod server;
 mod supervisor;

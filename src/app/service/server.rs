@@ -1,7 +1,7 @@
-//! The HTTP server of `--listen`. Clients on this machine can read without the secret. Everything
-//! else needs it.
+//! The HTTP server of `--listen`.
 //!
-//! `/metrics` and `/healthz` are for monitoring. Every other path is the function's URL.
+//! `/metrics` and `/healthz` are for monitoring, and clients on this machine can read them without
+//! the secret. Every other path is the function's URL, which needs the secret if there is one.
 
 use std::convert::Infallible;
 use std::io;
@@ -28,7 +28,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::clusters::Running;
-use super::function::{Function, parameters};
+use super::function::{Function, Parameters, parameters};
 use super::{AutoArgs, metrics};
 use crate::app::program::console::{Console, pretty};
 use crate::app::program::exit::{Exit, Failure};
@@ -63,6 +63,26 @@ enum SentSecret {
     Wrong,
     /// The client has sent none, or none is configured.
     Missing,
+}
+
+/// What a request asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    Health,
+    Metrics,
+    Function,
+    Unknown,
+}
+
+impl Route {
+    fn of(path: &str, parameters: &Parameters) -> Self {
+        match path {
+            "/healthz" => Self::Health,
+            "/metrics" => Self::Metrics,
+            _ if path == "/" || parameters.contains_key("op") => Self::Function,
+            _ => Self::Unknown,
+        }
+    }
 }
 
 struct Server {
@@ -195,34 +215,44 @@ impl Server {
 
         // Some clients only read the response after they have sent the whole body.
         let body = read_body(body).await;
-        if let Some(refusal) = self.refuse(&request, secret) {
+        let parameters = parameters(request.uri.query().unwrap_or_default(), &body);
+        let route = Route::of(request.uri.path(), &parameters);
+        if let Some(refusal) = self.refuse(&request, route, secret) {
             return refusal;
         }
 
         let clusters = self.clusters.borrow().clone();
-        match request.uri.path() {
-            "/healthz" => self.health(&clusters),
-            "/metrics" => {
+        match route {
+            Route::Health => self.health(&clusters),
+            Route::Metrics => {
                 let page = metrics::page(&clusters, self.client.clock().now());
                 response(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
             }
-            path => {
-                let parameters = parameters(request.uri.query().unwrap_or_default(), &body);
-                if path != "/" && !parameters.contains_key("op") {
-                    return text(StatusCode::NOT_FOUND, "Use /metrics, /healthz or /?op=status\n");
-                }
+            Route::Function => {
                 let document = self.function.run(&parameters, &clusters, is_trusted).await;
                 response(StatusCode::OK, "application/json", pretty(&document))
+            }
+            Route::Unknown => {
+                text(StatusCode::NOT_FOUND, "Use /metrics, /healthz or /?op=status\n")
             }
         }
     }
 
     /// Returns a refusal if the client is not even allowed to read.
-    fn refuse(&self, request: &Parts, secret: SentSecret) -> Option<Response<Full<Bytes>>> {
+    fn refuse(
+        &self,
+        request: &Parts,
+        route: Route,
+        secret: SentSecret,
+    ) -> Option<Response<Full<Bytes>>> {
         // `/healthz` is open to all: it only reveals the names of clusters, and load balancers
         // request it under any host name.
-        if secret == SentSecret::Right || request.uri.path() == "/healthz" {
+        if secret == SentSecret::Right || route == Route::Health {
             return None;
+        }
+        // A proxy that adds no header makes a stranger's request look like a local one.
+        if route == Route::Function && self.secret.is_some() {
+            return Some(unauthorized());
         }
         if self.is_public || is_forwarded(request) || secret == SentSecret::Wrong {
             return Some(unauthorized());

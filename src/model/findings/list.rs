@@ -91,8 +91,12 @@ impl ProblemList {
 
     /// Returns the list with only the findings that `is_kept` accepts, grouped again.
     pub fn with_only(&self, is_kept: impl Fn(&Finding) -> bool) -> Self {
+        self.with_findings(self.findings().filter(|finding| is_kept(finding)))
+    }
+
+    /// Returns the list with other findings in place of its own.
+    pub fn with_findings<'a>(&self, findings: impl IntoIterator<Item = &'a Finding>) -> Self {
         let others = self.iter().filter(|it| it.findings.is_empty() && !it.is_cause());
-        let findings = self.findings().filter(|finding| is_kept(finding));
         Self::assemble(findings, others.cloned().collect(), self.insight.clone())
     }
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 use std::sync::mpsc::{Sender, TryRecvError, channel};
 
 use dropscale::simulator::{ApiError, ApiFault};
@@ -87,7 +88,7 @@ fn scripts_for_scale_go_keep_working() {
         serde_json::from_str::<Value>(&body).unwrap_or_else(|error| panic!("{error}: {body}"))
     };
     let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
-    let status = run("status", "");
+    let status = run("status", &trusted());
     assert_eq!(keys(&status)[..4], ["dropletMetrics", "clusterMetrics", "scaleUp", "scaleDown"]);
     assert_eq!(
         keys(&status["clusterMetrics"])[..5],
@@ -95,23 +96,19 @@ fn scripts_for_scale_go_keep_working() {
     );
     let is_list =
         |request: &&String| request.starts_with("GET /v2/droplets?") && !request.contains("clone");
-    assert_eq!(run("info", "")["info"]["baseDroplet"]["name"], "base");
+    assert_eq!(run("info", &trusted())["info"]["baseDroplet"]["name"], "base");
     let before = api.requests().iter().filter(is_list).count();
-    (0..20).for_each(|_| drop(run("info", "")));
+    (0..20).for_each(|_| drop(run("info", &trusted())));
     let after = api.requests().iter().filter(is_list).count();
     assert!(after - before < 20, "the droplets are cached: {before} {after}");
 
-    for operation in ["up", "down", "auto"] {
-        assert!(run(operation, "")["error"].as_str().unwrap().contains("X-Require-Whisk-Auth"));
-    }
-    assert_eq!(api.droplets().len(), 2);
     let up = run("up", &trusted());
     assert_eq!(keys(&up)[..2], ["success", "msg"]);
     assert_eq!((&up["success"], api.droplets().len()), (&json!(true), 3), "{up}");
     let down = run("down", &trusted());
     assert_eq!((&down["success"], api.droplets().len()), (&json!(true), 2), "{down}");
     assert_eq!(keys(&run("auto", &trusted())), ["status", "scaleUp", "scaleDown"]);
-    assert!(run("destroy", "")["error"].is_string());
+    assert!(run("destroy", &trusted())["error"].is_string());
     service.stop();
 }
 
@@ -157,14 +154,14 @@ fn the_function_is_called_like_a_web_function() {
         ("POST /?op=up", form, "op=status"),
         ("POST /?op=status", "content-type: text/plain\r\n", "from a timer"),
     ] {
-        let (status, response) = send(&address, request, headers, body);
+        let (status, response) = send(&address, request, &(trusted() + headers), body);
         assert!(
             status == 200 && response.contains("\"dropletMetrics\""),
             "{request} {body}: {status} {response}"
         );
     }
     let (status, response) = send(&address, "POST /scale", json, r#"{"op": "up"}"#);
-    assert!(status == 200 && response.contains("X-Require-Whisk-Auth"), "{status} {response}");
+    assert!(status == 401 && response.contains("X-Require-Whisk-Auth"), "{status} {response}");
     assert_eq!(api.droplets().len(), 2);
     let (_, response) = send(&address, "POST /scale", &trusted(), r#"{"op": "up"}"#);
     assert!(response.contains("\"success\": true") && api.droplets().len() == 3, "{response}");
@@ -181,7 +178,7 @@ fn head_returns_the_status_without_a_body() {
     let api = Api::new(0, 0.15);
     let (service, address) = start(&api);
     for (path, status) in
-        [("/healthz", 200), ("/metrics", 200), ("/?op=status", 200), ("/nothing", 404)]
+        [("/healthz", 200), ("/metrics", 200), ("/?op=status", 401), ("/nothing", 404)]
     {
         assert_eq!(
             send(&address, &format!("HEAD {path}"), "", ""),
@@ -220,6 +217,96 @@ fn requests_through_a_proxy_need_the_secret() {
             "load balancers have no secret"
         );
     }
+    service.stop();
+}
+
+#[test]
+fn every_operation_needs_the_secret_if_one_is_set() {
+    let api = Api::new(1, 0.15);
+    let (service, address) = start(&api);
+    // The second is what nginx sends with a bare `proxy_pass` to a named upstream.
+    for host in ["", "host: dropscale\r\n"] {
+        for operation in ["info", "status", "up", "down", "auto"] {
+            let in_url = get(&address, &format!("/scale?op={operation}"), host);
+            let in_body = send(&address, "POST /scale", host, &format!("op={operation}"));
+            for (status, body) in [in_url, in_body] {
+                assert!(status == 401 && body.contains("X-Require-Whisk-Auth"), "{status} {body}");
+            }
+        }
+    }
+    assert_eq!(api.droplets().len(), 2);
+    for path in ["/metrics", "/healthz"] {
+        assert_eq!(get(&address, path, "").0, 200, "{path}");
+    }
+    service.stop();
+}
+
+/// A cluster with a key in `logs.command`, and one in the error of a metric.
+fn cluster_with_keys() -> String {
+    let settings = "tag = 'web'\nlogs.command = 'redis-cli -a logs-key lrange log 0 -1'\n\
+        metrics.backlog = { per_droplet = 8, command = \
+        ['sh', '-c', 'echo 503 for /size?metric-key >&2; exit 1'] }";
+    cluster("web", "web").replace("tag = 'web'", settings)
+}
+
+/// Returns the documents of `info` and `status`, once they report the failing metric.
+fn read_documents(address: &str, headers: &str) -> [String; 2] {
+    let read = || ["/?op=info", "/?op=status"].map(|path| get(address, path, headers).1);
+    poll::until("the failing metric", || {
+        read().iter().all(|document| document.contains("rely on the metric backlog"))
+    });
+    read()
+}
+
+#[test]
+fn without_a_secret_local_programs_read_no_keys_and_scale_nothing() {
+    let api = Api::new(1, 0.15);
+    let mut service =
+        Service::start_with_only(&api, &cluster_with_keys(), &["--listen", "127.0.0.1:0"]);
+    let address = service.address();
+    for document in read_documents(&address, "") {
+        assert!(!document.contains("logs-key") && !document.contains("metric-key"), "{document}");
+    }
+    assert!(!get(&address, "/metrics", "").1.contains("metric-key"));
+
+    for operation in ["up", "down", "auto"] {
+        let (status, body) = get(&address, &format!("/?op={operation}"), &trusted());
+        assert!(status == 200 && body.contains("--secret-file"), "{status} {body}");
+    }
+    assert_eq!(api.droplets().len(), 2);
+    service.stop();
+}
+
+#[test]
+fn the_secret_and_the_log_show_why_a_metric_fails() {
+    let api = Api::new(1, 0.15);
+    let mut service = Service::start(&api, &cluster_with_keys(), &["--listen", "127.0.0.1:0"]);
+    let [info, status] = read_documents(&service.address(), &trusted());
+    assert!(info.contains("logs-key") && info.contains("metric-key"), "{info}");
+    assert!(status.contains("metric-key"), "{status}");
+    service.wait_for("metric-key");
+    service.stop();
+}
+
+#[test]
+#[cfg_attr(not(has_curl), ignore = "needs curl")]
+fn the_manuals_calls_work_as_printed() {
+    let api = Api::new(1, 0.15);
+    let (service, address) = start(&api);
+    let manual = include_str!("../../../docs/migrating.md");
+    let mut first_keys = Vec::new();
+    for line in manual.lines().filter(|line| line.starts_with("curl ")) {
+        assert!(line.contains("http://127.0.0.1:9184/"), "{line}");
+        let mut shell = Command::new("sh");
+        shell.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("SECRET", SECRET);
+        let output =
+            shell.arg("-c").arg(line.replace("127.0.0.1:9184", &address)).output().unwrap();
+        let document: Value = serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|error| panic!("{line}: {error}: {output:?}"));
+        first_keys.extend(document.as_object().unwrap().keys().next().cloned());
+    }
+    assert_eq!(first_keys, ["dropletMetrics", "config", "success"]);
+    assert_eq!(api.droplets().len(), 3);
     service.stop();
 }
 
@@ -293,7 +380,7 @@ fn the_status_names_no_limit_that_a_reload_has_made_it_ignore() {
         .replace("tag = 'web'", "tag = 'web'\ntarget.cpu = 60\nscale_on_errors = true");
     let mut service = Service::start(&api, &config, &["--listen", "127.0.0.1:0"]);
     let address = service.address();
-    let status = || get(&address, "/?op=status", "").1;
+    let status = || get(&address, "/?op=status", &trusted()).1;
     poll::until("the limit", || status().contains("seems full at 45"));
 
     let path = service.home.path().join("config.toml");

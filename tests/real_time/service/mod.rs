@@ -7,6 +7,7 @@ mod receivers;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -48,6 +49,15 @@ struct Service {
 
 impl Service {
     fn start(api: &Api, config: &str, arguments: &[&str]) -> Self {
+        let mut arguments = arguments.to_vec();
+        if arguments.contains(&"--listen") {
+            arguments.extend(["--secret-file", "secret"]);
+        }
+        Self::start_with_only(api, config, &arguments)
+    }
+
+    /// Like [`Self::start`], but `--listen` gets no secret.
+    fn start_with_only(api: &Api, config: &str, arguments: &[&str]) -> Self {
         let home = tempfile::tempdir().unwrap();
         let path = |name: &str| home.path().join(name);
         write_private(&path("token"), TOKEN);
@@ -70,9 +80,6 @@ impl Service {
             .arg("--token-file")
             .arg(path("token"))
             .args(arguments);
-        if arguments.contains(&"--listen") {
-            command.arg("--secret-file").arg(path("secret"));
-        }
         command
             .current_dir(home.path())
             .stdin(Stdio::null())
@@ -245,7 +252,7 @@ fn a_crash_writes_no_token_to_the_disk() {
 }
 
 #[test]
-fn the_log_file_can_be_renamed() {
+fn the_log_file_is_private_and_can_be_renamed() {
     let api = Api::new(1, 0.15);
     let folder = tempfile::tempdir().unwrap();
     let (file, renamed) = (folder.path().join("log"), folder.path().join("log.1"));
@@ -255,13 +262,29 @@ fn the_log_file_can_be_renamed() {
         poll::until(text, || fs::read_to_string(&file).unwrap_or_default().contains(text));
     };
     wait_for(" INFO  Started dropscale ");
-    fs::rename(&file, renamed).unwrap();
+    fs::rename(&file, &renamed).unwrap();
     let clone = api.id("web001");
     api.world.with(|world| world.power_off(clone));
     wait_for(" WARN  web: web001 is off and still billed");
     service.signal(Signal::TERM);
     assert_eq!(service.child.wait().unwrap().code(), Some(0));
     wait_for(" INFO  Stopped");
+    for path in [&renamed, &file] {
+        assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+}
+
+#[test]
+fn an_existing_log_file_keeps_its_mode() {
+    let api = Api::new(0, 0.15);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+    let arguments = ["--log-file", file.path().to_str().unwrap()];
+    let mut service = Service::start(&api, &cluster("web", "web"), &arguments);
+    poll::until("the first line", || fs::read_to_string(&file).unwrap().contains("Started"));
+    service.signal(Signal::TERM);
+    service.child.wait().unwrap();
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
 }
 
 #[test]
