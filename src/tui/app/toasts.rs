@@ -90,6 +90,12 @@ impl App {
         self.add_toast(level, text.into(), false, None);
     }
 
+    /// Shows a warning that disappears with the open dialog.
+    pub(in crate::tui) fn warn_in_dialog(&mut self, text: String) {
+        let is_of_dialog = true;
+        self.add_toast(Level::Warning, text, is_of_dialog, None);
+    }
+
     pub(super) fn add_toast(
         &mut self,
         level: Level,

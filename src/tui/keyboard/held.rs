@@ -1,20 +1,16 @@
 //! Changes that wait for a moment, because their keys may be the start of a word: `d` and `y` also
-//! begin "dynamic", and the `a` in "cat" would stop autoscaling. A deliberate confirmation only
+//! begin "dynamic", and the `a` of "all" would stop autoscaling. A deliberate confirmation only
 //! waits to see whether it begins a word itself.
 
 use std::time::{Duration, Instant};
 
-use crossterm::event::KeyCode;
-
 use super::burst::MAX_PAUSE;
 use super::press::Press;
-use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use super::word::WORD_PAUSE;
+use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::control::scaling::Change;
 use crate::control::worker::{Command, DemoCommand};
 use crate::tui::task::Task;
-
-/// How long a change waits for a further letter: twice the gap at 40 words a minute.
-pub const WAIT_FOR_NEXT_KEY: Duration = Duration::from_millis(600);
 
 /// The longest that a change is delayed. A script may keep pressing keys until it sees the change.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
@@ -22,11 +18,12 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 /// What has led up to the key that makes a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lead {
-    Nothing,
-    /// Other keys came just before it.
-    Keys,
+    /// The key completes a command, which may also be the start of a word.
+    Command,
     /// The key confirms a dialog after a pause, or a dialog that the palette opened.
     Question,
+    /// The key confirms a dialog that has ignored an earlier answer, so a word may have opened it.
+    IgnoredAnswer,
 }
 
 #[derive(Debug)]
@@ -35,23 +32,24 @@ pub struct Held {
     /// The key that has made the last change.
     cause: Press,
     lead: Lead,
-    /// Whether Enter has followed that key at once, so that it begins no word.
-    has_ended_line: bool,
-    /// The last key since then.
+    /// Whether a key such as Enter has ended the word with the change.
+    has_ended_word: bool,
+    /// The last key since the change.
     last: Option<Press>,
 }
 
 impl Held {
     pub fn new(tasks: Vec<Task>, cause: Press, lead: Lead) -> Self {
-        Self { tasks, cause, lead, has_ended_line: false, last: None }
+        Self { tasks, cause, lead, has_ended_word: !cause.edits_word(), last: None }
     }
 
     pub fn add_key(&mut self, press: Press) {
+        self.has_ended_word |= !press.edits_word();
         self.last = Some(press);
     }
 
     pub fn add_echo(&mut self, press: Press) {
-        self.has_ended_line |= press.is_enter();
+        self.has_ended_word |= !press.edits_word();
     }
 
     /// Returns true if the key has answered a question, and is not the start of a word.
@@ -61,8 +59,7 @@ impl Held {
 
     /// Returns true if this key shows that a deliberate confirmation begins no word.
     pub fn is_upheld_by(&self, press: Press) -> bool {
-        let is_complete = self.has_ended_line || self.cause.is_enter();
-        self.is_deliberate() && (is_complete || !press.edits_word())
+        self.is_deliberate() && (self.has_ended_word || !press.edits_word())
     }
 
     pub fn into_tasks(self) -> Vec<Task> {
@@ -72,7 +69,7 @@ impl Held {
     pub fn release_at(&self) -> Instant {
         let last_at = self.last.unwrap_or(self.cause).at;
         // What is typed after quitting is meant for the shell.
-        let wait = if self.tasks.contains(&Task::Quit) { MAX_PAUSE } else { WAIT_FOR_NEXT_KEY };
+        let wait = if self.tasks.contains(&Task::Quit) { MAX_PAUSE } else { WORD_PAUSE };
         (last_at + wait).min(self.cause.at + LONGEST_WAIT)
     }
 
@@ -82,29 +79,33 @@ impl Held {
 
     /// Returns true for a key that belongs to the confirmation: the same key again, or Enter.
     pub fn is_echoed_by(&self, press: Press) -> bool {
-        self.cause.is_in_dialog()
-            && self.last.is_none()
-            && (press.key == self.cause.key || press.is_enter())
+        // A repeated `y` spells no word, but the `p` that pauses autoscaling spells "app".
+        let may_repeat =
+            self.lead == Lead::Question || self.cause.action == Some(KeyAction::Accept);
+        let is_repeated = may_repeat && press.key == self.cause.key;
+        self.cause.is_in_dialog() && self.last.is_none() && (is_repeated || press.is_enter())
     }
 
     /// Returns true if this key shows that the change was made by a letter of a word.
     pub fn is_refuted_by(&self, press: Press) -> bool {
-        if press.is_enter() {
-            return press.context != KeyContext::Text && self.is_inside_word();
-        }
         // After opening an SSH session, a user has no further keys for the page.
-        self.tasks.iter().any(|task| matches!(task, Task::Ssh(_)))
+        if self.tasks.iter().any(|task| matches!(task, Task::Ssh(_))) {
+            return !press.is_enter();
+        }
+        self.is_continued_by(press)
     }
 
-    /// Returns true for a key that needs no confirmation and stands between letters, as in "clear".
-    fn is_inside_word(&self) -> bool {
-        let Some(last) = self.last else { return false };
-        let is_letter = matches!(last.key.code, KeyCode::Char(_));
-        let selects_row = matches!(last.action, Some(KeyAction::Up | KeyAction::Down));
-        self.cause.context == KeyContext::Page
-            && self.lead == Lead::Keys
-            && is_letter
-            && !selects_row
+    /// Returns true if this key makes a longer word of the keys of the change.
+    pub fn is_continued_by(&self, press: Press) -> bool {
+        if self.lead == Lead::Question || self.has_ended_word || !press.edits_word() {
+            return false;
+        }
+        // No word goes on like `dyj`, `uyu` or `dyq`, but "ayatollah" goes on like `aya`.
+        let is_next_command = self.lead == Lead::Command
+            && self.cause.is_in_dialog()
+            && self.is_needed_by(press)
+            && press.action != Some(KeyAction::ToggleAuto);
+        !press.is_step() && !is_next_command
     }
 
     /// Returns true if a key does something else once these changes have been made.

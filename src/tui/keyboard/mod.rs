@@ -1,10 +1,9 @@
 //! Passes input to the app, keeps text from changing anything, and says when the next frame may be
 //! drawn.
 //!
-//! Keys act at once, but what they would change is `held` for a moment, and dropped if the keys
-//! turn out to be text. `typing` recognises text at any pace, and `burst` knows more about keys that
-//! arrive without a pause. Frames wait for the end of a doubtful burst, so a script that watches the
-//! screen pauses between its commands, which a paste never does. `pace` limits the frames while a key
+//! Keys act at once, but they only change something if they are a `word` of their own. A change is
+//! therefore `held` for a moment, and dropped if its keys turn out to be text. `typing` recognises
+//! whole lines at any pace, and `burst` those that are pasted. `pace` limits the frames while a key
 //! repeats, and `flood` the keys of a long paste.
 
 mod burst;
@@ -13,6 +12,7 @@ mod held;
 mod pace;
 mod press;
 mod typing;
+mod word;
 
 use std::collections::VecDeque;
 use std::mem;
@@ -21,10 +21,11 @@ use std::time::{Duration, Instant};
 use burst::Burst;
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 use flood::Flood;
-use held::{Held, Lead, WAIT_FOR_NEXT_KEY, changes_cluster, is_put_back};
+use held::{Held, Lead, changes_cluster, is_put_back};
 use pace::Pace;
 use press::Press;
 use typing::Typing;
+use word::{WORD_PAUSE, Word};
 
 use super::App;
 use super::task::Task;
@@ -62,14 +63,15 @@ pub struct Keyboard {
     resumes_at: Option<Instant>,
     flood: Flood,
     typing: Typing,
+    word: Word,
     burst: Option<Burst>,
     held: Option<Held>,
     pace: Pace,
     /// Whether a dialog has to be drawn before the next key.
     is_frame_requested: bool,
     is_after_carriage_return: bool,
-    /// Whether the open dialog asks about a command from the palette.
-    is_command_asking: bool,
+    /// Whether the open dialog has ignored an answer, so that a word may have opened it.
+    has_ignored_answer: bool,
 }
 
 impl Keyboard {
@@ -90,7 +92,7 @@ impl Keyboard {
             tasks.extend(self.advance_to(at, app));
             let mut builds_on_held = self.builds_on_held(app, &event, at);
             if builds_on_held && self.may_continue_word(app, &event, at) {
-                let next_key_by = at + WAIT_FOR_NEXT_KEY;
+                let next_key_by = at + WORD_PAUSE;
                 if now < next_key_by {
                     self.queue.push_front((event, at));
                     self.resumes_at = Some(next_key_by);
@@ -100,19 +102,20 @@ impl Keyboard {
             }
             if builds_on_held {
                 tasks.extend(self.release(app));
+                self.word = Word::default();
                 self.queue.push_front((event, at));
                 self.resumes_at = Some(now + TIME_TO_PUBLISH);
                 return tasks;
             }
 
             let event_tasks = self.handle_event(app, &event, at);
-            self.is_command_asking &= app.is_asking();
+            self.has_ignored_answer &= app.is_asking();
             self.dismiss_outdated_warning(&event_tasks, app);
             tasks.extend(event_tasks);
             if tasks.contains(&Task::Quit) {
                 return tasks;
             }
-            if app.take_frame_request() && !self.burst.as_ref().is_some_and(Burst::may_be_text) {
+            if app.take_frame_request() {
                 self.is_frame_requested = true;
                 return tasks;
             }
@@ -159,7 +162,7 @@ impl Keyboard {
 
     fn undecided_until(&self) -> Option<Instant> {
         let burst = self.burst.as_ref()?;
-        (burst.may_be_text() || burst.has_change).then_some(burst.ends_at)
+        burst.has_change.then_some(burst.ends_at)
     }
 
     /// Ends what has timed out, and returns the changes that have waited long enough.
@@ -179,7 +182,8 @@ impl Keyboard {
         let (Some(held), Event::Key(key)) = (&self.held, event) else { return false };
         let may_be_text =
             self.typing.has_ended_word || self.burst.as_ref().is_some_and(|burst| burst.has_change);
-        !may_be_text && held.is_needed_by(Press::new(*key, at, app))
+        let press = Press::new(*key, at, app);
+        !may_be_text && held.is_needed_by(press) && !held.is_continued_by(press)
     }
 
     /// Returns true for the `a` of "yarn". Only the next key tells it from a further command.
@@ -208,6 +212,7 @@ impl Keyboard {
             let released = self.release(app);
             if event.is_mouse() {
                 self.typing = Typing::default();
+                self.word = Word::default();
             }
             return [released, app.handle_input(event)].concat();
         };
@@ -234,6 +239,7 @@ impl Keyboard {
         }
 
         let released = self.release(app);
+        self.word = Word::default();
         if press.is_escape() {
             self.typing = Typing::default();
             app.dismiss_toast(TEXT_WARNING);
@@ -263,9 +269,10 @@ impl Keyboard {
     }
 
     fn handle_character(&mut self, app: &mut App, press: Press) -> Vec<Task> {
-        let lead = self.lead_of(press);
+        let follows_pause = self.typing.last_key_at().is_none_or(|at| at + WORD_PAUSE <= press.at);
+        let may_change = self.word.add(press);
         self.typing.add(press);
-        self.burst.get_or_insert_with(|| Burst::new(press)).add(press);
+        self.burst.get_or_insert_with(|| Burst::new(press.at)).add_key(press.at);
         if press.means_nothing() {
             app.close_overlay();
             self.refuse_text(app);
@@ -278,26 +285,38 @@ impl Keyboard {
                 held.add_key(press);
             }
         }
+        if press.is_answer() && !may_change && !self.typing.is_text {
+            self.ignore_answer(app, press);
+            return Vec::new();
+        }
 
         let tasks = app.handle_input(&Event::Key(press.key));
-        if self.typing.is_text {
+        if self.typing.is_text || (!may_change && tasks.iter().any(changes_cluster)) {
             return self.keep_harmless(tasks, app);
         }
         if press.context == KeyContext::Text && app.is_asking() {
-            self.is_command_asking = true;
+            self.word.enter_command();
         }
+        let lead = self.lead_of(press, follows_pause);
         self.hold_changes(tasks, press, lead)
     }
 
-    fn lead_of(&self, press: Press) -> Lead {
-        let last_key_at = self.typing.last_key_at();
-        let follows_pause = last_key_at.is_none_or(|at| at + WAIT_FOR_NEXT_KEY <= press.at);
-        let is_answer = press.is_in_dialog() && (follows_pause || self.is_command_asking);
-        // An answer does not vouch for an earlier change that is still held.
-        if is_answer && self.held.is_none() {
-            return Lead::Question;
+    /// Leaves the dialog open, because its keys may also be those of somebody in a hurry.
+    fn ignore_answer(&mut self, app: &mut App, press: Press) {
+        self.has_ignored_answer = true;
+        let key = press.key.code;
+        app.warn_in_dialog(format!(
+            "Not confirmed: that looked like a word. Wait a second and press {key}"
+        ));
+    }
+
+    fn lead_of(&self, press: Press, follows_pause: bool) -> Lead {
+        if self.has_ignored_answer {
+            return Lead::IgnoredAnswer;
         }
-        if last_key_at.is_some() { Lead::Keys } else { Lead::Nothing }
+        let is_answer = press.is_in_dialog() && (follows_pause || self.word.is_entered_command());
+        // An answer does not vouch for an earlier change that is still held.
+        if is_answer && self.held.is_none() { Lead::Question } else { Lead::Command }
     }
 
     /// Delays the tasks that change something, and returns those that can run at once.

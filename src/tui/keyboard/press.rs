@@ -52,6 +52,18 @@ impl Press {
         matches!(self.context, KeyContext::Dialog | KeyContext::Number)
     }
 
+    /// Returns true for the key of a dialog's button that makes a change.
+    pub fn is_answer(self) -> bool {
+        use KeyAction::{Accept, PauseAuto, Withdraw};
+        self.is_in_dialog() && matches!(self.action, Some(Accept | PauseAuto | Withdraw))
+    }
+
+    /// Returns true for a key that moves a selection or a number by one step.
+    pub fn is_step(self) -> bool {
+        use KeyAction::{Decrease, Down, Increase, Up};
+        matches!(self.action, Some(Up | Down | Increase | Decrease))
+    }
+
     /// Returns true for Escape, or an unbound key with alt, which is how tmux sends Escape and a key.
     pub fn is_escape(self) -> bool {
         let has_alt = self.key.modifiers.contains(KeyModifiers::ALT);

@@ -46,6 +46,7 @@ mod start_time;
 mod tabs;
 mod typing;
 mod why;
+mod words;
 
 /// The app on a screen of a certain size.
 pub struct Screen {

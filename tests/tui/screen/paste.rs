@@ -125,22 +125,16 @@ fn only_an_addition_is_confirmed_in_the_read_that_opens_its_dialog() {
 
 #[test]
 fn quick_keys_work() {
-    for (keys, pause_ms) in [("uuy", 5), ("jjdy", 5), ("ay", 5), ("jby", 5), ("way", 70)] {
+    for (keys, pause_ms) in [("uuy", 5), ("jjdy", 5), ("ay", 5), ("jby", 5)] {
         let changes = Session::new(cluster(false), "").type_keys(keys, pause_ms).changes();
         assert_eq!(changes.len(), 1, "{keys}: {changes:?}");
     }
 }
 
 #[test]
-fn a_script_that_waits_for_each_frame_is_no_paste() {
+fn a_script_that_pauses_before_its_change_may_answer_with_the_next_frame() {
     let mut session = Session::new(cluster(false), "");
-    for key in ["e", "w", "a", "y", "e"] {
-        let frames = session.frames;
-        session.send(key, 1);
-        while session.frames == frames {
-            session.send("", 1);
-        }
-    }
+    session.type_keys("ew", 1).send("", 600).type_keys("ay", 1);
     assert_eq!(session.changes(), [Task::Send(Command::Auto { cluster: 0, on: true })]);
 }
 

@@ -133,7 +133,7 @@ fn server_errors_get_a_chart_even_in_a_small_terminal() {
 }
 
 /// Gives the cluster a release of `web-next` that has ended in this state.
-fn after_release(state: ReleaseState, verdict: &str) -> Screen {
+pub fn after_release(state: ReleaseState, verdict: &str) -> Screen {
     let mut screen = with_new_snapshot();
     screen.update_observation(|seen| {
         let (size, at) = (seen.members[0].droplet.size.slug.clone(), seen.at.as_second() - 120);

@@ -1,6 +1,5 @@
 //! Text that is typed into the wrong pane, and the keys of people and scripts that resemble it.
 
-use dropscale::cluster::{Presence, Release, ReleaseState, Version};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -175,13 +174,11 @@ fn the_sequences_of_people_and_scripts_work() {
         ("uuy", resize(6, Change::Up(2))),
         ("jjdy", down_to(3, &[clone(2)])),
         ("/web001\rdy", down_to(3, &[clone(1)])),
-        ("ruy", up_to(5)),
         ("dyyy", down_to(3, &[clone(3)])),
         ("d\t\r", down_to(3, &[clone(3)])),
-        ("undy", down_to(3, &[clone(3)])),
         ("u y", up_to(5)),
         ("e  uy", up_to(5)),
-        ("uyej\r", up_to(5)),
+        ("uyj\r", up_to(5)),
     ];
     for ((keys, task), pause_ms) in sample(3, pairs(cases, [70, 300])) {
         assert_eq!(open("", false).type_keys(keys, pause_ms).changes(), [task], "{keys:?}");
@@ -196,8 +193,8 @@ fn a_space_that_the_user_has_bound_ends_no_word() {
 }
 
 #[test]
-fn the_key_that_stops_autoscaling_works_among_other_keys() {
-    for keys in ["a", "a\r", "ra\r", "wae", "eaj\r", ":auto off\r"] {
+fn the_key_that_stops_autoscaling_works_as_a_word_of_its_own() {
+    for keys in ["a", "a\r", "j\ra", "aj\r", ":auto off\r"] {
         let stop = Task::Send(Command::Auto { cluster: 0, on: false });
         assert_eq!(open("", true).type_keys(keys, 100).changes(), [stop], "{keys:?}");
     }
@@ -213,8 +210,8 @@ fn the_key_for_ssh_works_unless_a_letter_follows() {
 #[test]
 fn a_command_sees_the_change_before_it() {
     let mut session = open("", true);
-    session.send("a", 100).send("q", 0);
-    assert_eq!(session.tasks, [Task::Send(Command::Auto { cluster: 0, on: false })]);
+    session.type_keys("a\r", 100).send("q", 0);
+    assert_eq!(session.tasks.last(), Some(&Task::Send(Command::Auto { cluster: 0, on: false })));
 
     session.screen.update(|state| state.clusters[0].auto = false);
     assert_eq!(session.send("", 100).tasks.last(), Some(&Task::Quit));
@@ -272,45 +269,9 @@ fn the_word_after_a_y_that_did_not_count_deletes_nothing() {
     }
 }
 
-/// These are the examples in the manual.
 #[test]
-fn a_word_that_is_a_working_sequence_acts() {
-    let cases = [
-        ("j", false, ["by", "way", "pay", "okay", "tidy", "handy", "guy"].as_slice()),
-        ("", true, &["all\r", "apt\r", "add\r", "what", "cat", "already done"]),
-        ("d", false, &["yes", "you", "yum", "yq"]),
-    ];
-    for (place, scales_here, words) in cases {
-        for word in words {
-            assert_eq!(open(place, scales_here).type_keys(word, 200).changes().len(), 1, "{word}");
-        }
-    }
-}
-
-#[test]
-fn beside_a_service_only_a_lone_word_pauses_it() {
-    for (text, changes) in [("apt", 1), ("app", 1), ("apt update\r", 0), ("apply\r", 1)] {
-        let mut session = open("", false);
-        let service = Presence::new(fixtures::now(), true, (1, 9), "bastion");
-        session.screen.update_observation(|seen| seen.presences = vec![service]);
-        assert_eq!(session.type_keys(text, 200).changes().len(), changes, "{text:?}");
-    }
-}
-
-#[test]
-fn during_a_release_only_a_lone_word_rolls_it_back() {
-    for (text, changes) in [("city", 1), ("type", 1), ("type python\r", 0), ("pretty", 0)] {
-        let mut session = open("", false);
-        session.screen.update_observation(|seen| {
-            let size = "s-1vcpu-1gb".to_owned();
-            let in_use = Version { image: seen.snapshot.as_ref().unwrap().id, size };
-            let other = Version { image: 7, ..in_use.clone() };
-            let state = ReleaseState::Trial;
-            seen.release = Some(Release { number: 1, state, in_use, other, has_extra: false });
-            seen.releasing = Some(1);
-        });
-        assert_eq!(session.type_keys(text, 200).changes().len(), changes, "{text:?}");
-    }
+fn yes_confirms_a_dialog_that_the_user_has_opened() {
+    assert_eq!(open("d", false).type_keys("yes", 200).changes(), [down_to(3, &[clone(3)])]);
 }
 
 /// Returns two open dialogs: the user has paused at the first, and opened the second from the palette.
@@ -362,7 +323,7 @@ fn leaving_tells_a_deliberate_confirmation_from_a_word() {
     let cases = [
         ("d", "y", [1, 0]),
         ("", ":pause 2h\ry\r", [1, 0]),
-        ("", "tidy", [0, 1]),
+        ("", "dy", [0, 1]),
         ("d", "yes", [0, 1]),
     ];
     for ((place, keys, counts), last_key) in sample(3, pairs(cases, ["\x03", ""])) {

@@ -177,6 +177,16 @@ fn the_plainest_terminal_gets_ascii_in_bold_and_reverse() {
 }
 
 #[test]
+fn a_word_does_not_stop_autoscaling() {
+    let (mut pty, _scenario) = start_scenario(QUICK, &[]);
+    pty.expect("AUTO ON");
+    pty.keys("what");
+    pty.expect("That looked like text and changed nothing");
+    pty.repaint();
+    assert!(pty.text().contains("AUTO ON"), "{}", pty.text());
+}
+
+#[test]
 fn an_outage_is_reported_and_the_last_data_stays() {
     let (mut pty, _scenario) = start_scenario(QUICK, &[]);
     pty.expect_drawn();

@@ -232,6 +232,20 @@ fn confirmed_changes_reach_the_worker() {
 }
 
 #[test]
+fn a_word_removes_no_clone_until_the_dialog_is_answered() {
+    let (mut pty, journal) = start(Role::Calm);
+    pty.keys("tidy");
+    pty.expect("Not confirmed: that looked like a word");
+    pty.expect("Deletes   web003");
+    assert!(lines(&journal).is_empty());
+
+    // An arrow key ends the word, as a pause does.
+    pty.keys("\x1b[Cy");
+    pty.wait_for("the command", |_| !lines(&journal).is_empty());
+    assert!(lines(&journal)[0].contains("Down(Droplets([DropletId(1003)]))"));
+}
+
+#[test]
 fn commands_are_found_by_their_names() {
     let (mut pty, journal) = start(Role::Calm);
     pty.keys(":");
