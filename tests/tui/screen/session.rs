@@ -50,6 +50,7 @@ impl Session {
             '\x03' => KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL),
             '\x01' => KeyEvent::new(KeyCode::Char('a'), KeyModifiers::CONTROL),
             '⑤' => KeyCode::F(5).into(),
+            '↓' => KeyCode::Down.into(),
             '\t' => KeyCode::Tab.into(),
             '\n' => KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONTROL),
             _ => KeyCode::Char(character).into(),

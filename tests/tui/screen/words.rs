@@ -159,7 +159,7 @@ fn quick_commands_need_no_pause() {
         "dy\re",
         "j\rdy",
         "r\x1bdy",
-        "r⑤dy",
+        "r↓dy",
         "r/web001\rdy",
         "r:scale 2\ry",
     ];
