@@ -48,6 +48,7 @@ pub fn to_image(image: &world::Image, base: world::BaseImage) -> Image {
         regions: vec![image.region.clone()],
         min_disk_gib: image.min_disk_gib,
         droplet: None,
+        is_public: false,
     }
 }
 
@@ -68,6 +69,10 @@ fn to_address((ip, public): (String, bool)) -> Address {
 }
 
 pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
+    let mut image = to_image(&world.droplet_image(droplet), world.base_image());
+    let is_snapshot = world.images().iter().any(|snapshot| snapshot.id == image.id);
+    image.is_public = !is_snapshot && world.base_image().slug().is_some();
+
     Droplet {
         id: DropletId(droplet.id),
         name: droplet.name.clone(),
@@ -80,7 +85,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         created_at: timestamp(droplet.created_at_ms),
         size: to_size(droplet.size),
         region: droplet.region.clone(),
-        image: Some(to_image(&world.droplet_image(droplet), world.base_image())),
+        image: Some(image),
         vpc: Some(droplet.vpc.clone()),
         tags: droplet.tags.iter().cloned().collect(),
         addresses: droplet.addresses().into_iter().map(to_address).collect(),

@@ -104,6 +104,7 @@ fn cluster(readings: &[Option<(f64, f64)>]) -> Observation {
         regions: vec!["nyc3".to_owned()],
         min_disk_gib: 25,
         droplet: None,
+        is_public: false,
     });
     seen
 }

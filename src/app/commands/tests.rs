@@ -83,6 +83,7 @@ impl Scene {
             regions: vec!["nyc3".to_owned()],
             min_disk_gib: 25,
             droplet: None,
+            is_public: false,
         });
         Self { config, flags: ClusterFlags::default(), observation }
     }

@@ -37,6 +37,7 @@ pub fn observe(
         regions: Vec::new(),
         min_disk_gib: 0,
         droplet: None,
+        is_public: false,
     };
     Observation {
         members: (0..).take(count).map(|id| member(spec, id, at, price)).collect(),

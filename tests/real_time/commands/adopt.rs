@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::launcher;
+use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
 use crate::tui::terminal::pty;
 
@@ -195,4 +196,38 @@ fn a_droplet_that_cannot_be_adopted_does_not_stop_the_others() {
     account.api.world.with(World::clear_injection);
     let (code, document) = account.adopt(&["--yes"]);
     assert_eq!((code, account.managed().len()), (0, 2), "{document}");
+}
+
+#[test]
+fn a_droplet_with_a_volume_or_from_a_public_image_is_only_adopted_by_name() {
+    for (field, value, reason) in [
+        ("volume_ids", json!(["506f78a4"]), "has a volume"),
+        (
+            "image",
+            json!({ "id": 7, "name": "24.04 x64", "public": true }),
+            "comes from a public image",
+        ),
+    ] {
+        let account = Account::new();
+        let server = rewritten(&account.api, move |_, body| {
+            for droplet in items(body, "droplets") {
+                if droplet["name"] == "web002" {
+                    droplet[field] = value.clone();
+                } else if droplet["name"] == "web001" {
+                    // A clone of an earlier snapshot is no sign of handwork.
+                    droplet["image"] = json!({ "id": 8, "name": "last-year", "public": false });
+                }
+            }
+        });
+
+        let home = tempfile::tempdir().unwrap();
+        let mut command = launcher::dropscale(home.path());
+        command.envs(account.variables()).args(["adopt", "--yes", "--api-url", &server.address]);
+        let err = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        assert!(err.contains(&format!("web002 is left out, because it {reason}")), "{err}");
+        assert_eq!(account.managed(), ["web001"]);
+
+        assert!(command.arg("web002").output().unwrap().status.success());
+        assert_eq!(account.managed(), ["web001", "web002"]);
+    }
 }

@@ -56,6 +56,9 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
     check_idle(&observation, spec)?;
 
     let droplets = select(&observation, spec, &args.names)?;
+    if args.names.is_empty() {
+        explain_selection(&droplets, &observation, session, console).await;
+    }
     if droplets.is_empty() {
         let text =
             "Nothing to adopt. To adopt a droplet that does not look like a clone, pass its name.";
@@ -86,6 +89,38 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
         adoptions.push(Adoption { droplet, result });
     }
     report(&adoptions, console)
+}
+
+/// Names the droplets that were left out although they look like clones, and warns if volumes
+/// could not be seen.
+async fn explain_selection(
+    selected: &[&Droplet],
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) {
+    let all = || observation.members.iter().map(|member| &member.droplet);
+    for droplet in all() {
+        if droplet.looks_hand_built() && looks_like_clone(droplet, observation, session.spec()) {
+            let reason =
+                if droplet.has_volumes { "has a volume" } else { "comes from a public image" };
+            let argument = droplet.argument_among(all());
+            let command =
+                session.command_flags.command(&format!("adopt {}", shell_words::quote(&argument)));
+            let text = format!(
+                "{} is left out, because it {reason}. If dropscale may delete it, run `{command}`",
+                droplet.name
+            );
+            console.warn(&safe(&text, console.style));
+        }
+    }
+
+    if !selected.is_empty() && session.client.check_volume_scope().await.is_err() {
+        console.warn(
+            "cannot see volumes, which needs the scope block_storage:read. Check that these \
+             droplets have none",
+        );
+    }
 }
 
 fn show_dry_run(
@@ -140,7 +175,8 @@ fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refus
     Ok(())
 }
 
-/// Returns the droplets with these names or ids; without any, those that look like clones.
+/// Returns the droplets with these names or ids. Without any, returns those that look like clones
+/// and show no sign that a person has built them.
 fn select<'a>(
     observation: &'a Observation,
     spec: &ClusterSpec,
@@ -148,7 +184,8 @@ fn select<'a>(
 ) -> Result<Vec<&'a Droplet>, Failure> {
     let all = observation.members.iter().map(|member| &member.droplet);
     if names.is_empty() {
-        return Ok(all.filter(|droplet| looks_like_clone(droplet, observation, spec)).collect());
+        let candidates = all.filter(|droplet| looks_like_clone(droplet, observation, spec));
+        return Ok(candidates.filter(|droplet| !droplet.looks_hand_built()).collect());
     }
 
     let mut selected = BTreeSet::new();
@@ -275,6 +312,7 @@ mod tests {
             regions: Vec::new(),
             min_disk_gib: 0,
             droplet: None,
+            is_public: false,
         }
     }
 

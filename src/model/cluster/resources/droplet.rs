@@ -99,6 +99,9 @@ pub struct Image {
     pub min_disk_gib: u64,
     /// The droplet that it was taken from, if known.
     pub droplet: Option<DropletId>,
+    /// Whether every account can use it, such as a distribution or an image of the Marketplace.
+    #[serde(skip)]
+    pub is_public: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -202,6 +205,12 @@ impl Droplet {
     /// any address.
     pub fn is_private(&self) -> bool {
         !self.addresses.is_empty() && !self.addresses.iter().any(|address| address.public)
+    }
+
+    /// Returns true if it has a volume or comes from a public image. No clone does, so a person has
+    /// probably set it up, and it may hold the only copy of something.
+    pub(crate) fn looks_hand_built(&self) -> bool {
+        self.has_volumes || self.image.as_ref().is_some_and(|image| image.is_public)
     }
 
     /// Returns true if it can be reached over IPv6.

@@ -60,6 +60,7 @@ fn expected_snapshot(
         regions: vec![base.region.clone()],
         min_disk_gib: base.size.disk_gib,
         droplet: Some(base.id),
+        is_public: false,
     })
 }
 

@@ -220,6 +220,7 @@ fn client_image(image: &simulator::Image) -> Image {
         regions: vec![image.region.clone()],
         min_disk_gib: image.min_disk_gib,
         droplet: Some(DropletId(image.droplet)),
+        is_public: false,
     }
 }
 

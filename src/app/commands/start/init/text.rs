@@ -252,15 +252,16 @@ impl SetupPlan {
         next
     }
 
-    /// Says how to adopt the other droplets with the cluster's tag, if there are any.
+    /// Says how to adopt the other droplets with the cluster's tag. People paste that command, so
+    /// it leaves out droplets that look hand-built.
     fn adoption_advice(&self, tag: &str, flags: &ClusterFlags) -> Option<String> {
-        let names: Vec<&str> = self.others_in(tag).map(|droplet| droplet.name.as_str()).collect();
+        let copies = || self.others_in(tag).filter(|droplet| !droplet.looks_hand_built());
+        let names: Vec<&str> = copies().map(|droplet| droplet.name.as_str()).collect();
         if names.is_empty() {
             return None;
         }
 
-        let arguments =
-            self.others_in(tag).map(|droplet| droplet.argument_among(self.others_in(tag)));
+        let arguments = copies().map(|droplet| droplet.argument_among(self.others_in(tag)));
         let command = flags.command(&format!("adopt {}", shell_words::join(arguments)));
         let list = short_list(&names, |name| *name);
         Some(format!("Let autoscaling also remove {list}: `{command}`"))

@@ -316,6 +316,8 @@ pub struct Image {
     /// The ID of the droplet that a snapshot was taken of. Other images lack this field.
     #[serde(default, deserialize_with = "optional")]
     resource_id: Value,
+    #[serde(default, deserialize_with = "optional")]
+    public: bool,
 }
 
 impl TryFrom<Image> for cluster::Image {
@@ -330,6 +332,7 @@ impl TryFrom<Image> for cluster::Image {
             regions: wire.regions,
             min_disk_gib: wire.min_disk_size.unwrap_or(0),
             droplet: to_integer(&wire.resource_id).map(DropletId),
+            is_public: wire.public,
         })
     }
 }
