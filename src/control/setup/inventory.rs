@@ -1,6 +1,7 @@
 //! What an account has that a cluster can be made of.
 
 use futures::future;
+use jiff::Timestamp;
 
 use crate::io::cloud::{Cloud, Result};
 use crate::model::cluster::{
@@ -18,6 +19,8 @@ pub struct Inventory {
     /// All droplet snapshots, newest first.
     pub snapshots: Vec<Image>,
     pub pool_members: Vec<DropletId>,
+    /// When the account was read, by the server's clock.
+    pub at: Timestamp,
 }
 
 /// The clusters that are configured already.
@@ -56,7 +59,8 @@ impl Inventory {
         let (global, load_balancers) =
             load_balancers.into_iter().partition(LoadBalancer::is_global);
         snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
-        Ok((Self { droplets, load_balancers, snapshots, pool_members }, global))
+        let at = cloud.clock().now();
+        Ok((Self { droplets, load_balancers, snapshots, pool_members, at }, global))
     }
 
     /// Returns the droplets that an interrupted run has powered off.

@@ -14,6 +14,7 @@ mod names;
 mod proposal;
 mod snapshot;
 mod snapshot_age;
+mod snapshot_choice;
 mod steps;
 mod undo;
 

@@ -3,6 +3,7 @@
 
 use super::inventory::{Configured, Inventory, is_manual, is_member};
 use super::names::{clone_prefix, resource_name, stem, unused};
+use super::snapshot_choice::{ClusterParts, choose_snapshot};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{
     Droplet, Image, LoadBalancer, Membership, SERVING, check_prefix, is_reserved_tag,
@@ -149,7 +150,8 @@ pub fn propose(
         None => choose_prefix(inventory, configured, base, &tag),
     };
 
-    let snapshot = choose_snapshot(inventory, wishes, base, &tag);
+    let cluster = ClusterParts { base, others: &others, tag: &tag, clone_prefix: &clone_prefix };
+    let snapshot = choose_snapshot(inventory, wishes.snapshot.as_deref(), &cluster);
     let load_balancer = match balancer {
         Some(balancer) => Wanted::Found(balancer.clone()),
         None => Wanted::Missing(new_balancer(inventory, wishes, base, &tag)),
@@ -197,30 +199,6 @@ fn choose_prefix(
 ) -> String {
     let is_taken = |prefix: &str| configured.prefixes.iter().any(|taken| taken == prefix);
     find_prefix(inventory, tag).unwrap_or_else(|| clone_prefix(tag, &base.name, is_taken))
-}
-
-fn choose_snapshot(
-    inventory: &Inventory,
-    wishes: &Wishes,
-    base: &Droplet,
-    tag: &str,
-) -> Wanted<Image, String> {
-    if let Some(name) = &wishes.snapshot {
-        return match find_snapshot(inventory, name) {
-            Some(image) => Wanted::Found(image.clone()),
-            None => Wanted::Missing(name.clone()),
-        };
-    }
-    if let Some(newest) = inventory.snapshots_of(base).next() {
-        return Wanted::Found(newest.clone());
-    }
-
-    let is_taken = |name: &str| find_snapshot(inventory, name).is_some();
-    Wanted::Missing(unused(&resource_name(tag, "snapshot"), is_taken))
-}
-
-fn find_snapshot<'a>(inventory: &'a Inventory, name: &str) -> Option<&'a Image> {
-    inventory.snapshots.iter().find(|image| image.id.to_string() == name || image.name == name)
 }
 
 fn choose_base<'a>(

@@ -1,5 +1,7 @@
 //! What is proposed for different accounts.
 
+use jiff::{SignedDuration, Timestamp};
+
 use super::{Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
 use crate::model::cluster::{
     Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag,
@@ -46,7 +48,7 @@ fn the_droplets_behind_a_load_balancer_are_one_cluster() {
     let inventory = Inventory {
         droplets: vec![
             droplet(1, "db", &["production"]),
-            droplet(2, "app-1", &["production", "app"]),
+            Droplet { image: Some(snapshot(8, 3)), ..droplet(2, "app-1", &["production", "app"]) },
             droplet(3, "app-2", &["production", "app"]),
             droplet(4, "pool-x", &["k8s", "k8s:worker"]),
         ],
@@ -72,6 +74,7 @@ fn a_droplet_of_an_autoscale_pool_is_never_the_base() {
         load_balancers: vec![balancer("front", Membership::ById, &[1, 2])],
         snapshots: vec![snapshot(8, 1)],
         pool_members: vec![DropletId(1)],
+        ..Inventory::default()
     };
     let found = proposal(&inventory);
     assert_eq!((found.base.name.as_str(), found.others.len()), ("web-1", 0));
@@ -139,4 +142,53 @@ fn clones_and_configured_clusters_are_never_the_base_of_another_one() {
     );
     assert_eq!(propose(Some("web001")), Err(ProposalError::AlreadyConfigured("web".to_owned())));
     assert_eq!(propose(Some("db")).unwrap().tag, "db");
+}
+
+/// Returns the name of the snapshot that is used, and whether it has to be taken. The base droplet
+/// has the ID 1, and its snapshots are named, with their ages in hours. Their IDs start at 1.
+fn chosen_snapshot(droplets: Vec<Droplet>, snapshots: &[(&str, i64)]) -> (String, bool) {
+    let at = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(10_000);
+    let snapshots = snapshots.iter().zip(1..).map(|((name, hours), id)| Image {
+        name: (*name).to_owned(),
+        created_at: Some(at - SignedDuration::from_hours(*hours)),
+        ..snapshot(id, 1)
+    });
+    let inventory =
+        Inventory { droplets, snapshots: snapshots.collect(), at, ..Inventory::default() };
+    let wishes =
+        Wishes { base: Some("1".to_owned()), tag: Some("web".to_owned()), ..Wishes::default() };
+    match propose(&inventory, &wishes, &Configured::default()).unwrap().snapshot {
+        Wanted::Found(image) => (image.name, false),
+        Wanted::Missing(name) => (name, true),
+    }
+}
+
+#[test]
+fn only_a_recent_snapshot_of_an_interrupted_setup_is_reused() {
+    for (tags, existing, expected) in [
+        (&["web"][..], ("web-snapshot", 12), ("web-snapshot", false)),
+        (&["web"], ("web-snapshot-3", 12), ("web-snapshot-3", false)),
+        (&["web"], ("web-snapshot", 25), ("web-snapshot-2", true)),
+        (&["web"], ("before-upgrade", 1), ("web-snapshot", true)),
+        (&[], ("web-snapshot", 1), ("web-snapshot-2", true)),
+    ] {
+        let (name, is_fresh) = chosen_snapshot(vec![droplet(1, "web-1", tags)], &[existing]);
+        assert_eq!((name.as_str(), is_fresh), expected, "{tags:?} {existing:?}");
+    }
+}
+
+#[test]
+fn an_existing_cluster_keeps_the_snapshot_that_it_runs() {
+    let snapshots = [("newest", 100), ("in-use", 900)];
+    let from_snapshot = |droplet| Droplet { image: Some(snapshot(2, 1)), ..droplet };
+    let base = || droplet(1, "web-1", &["web"]);
+    let release = "dropscale-release:web:1:accepted:2:s-1vcpu-2gb:1:s-1vcpu-2gb";
+    for (droplets, expected) in [
+        (vec![base(), from_snapshot(droplet(2, "web001", &["web"]))], "in-use"),
+        (vec![droplet(1, "web-1", &["web", release])], "in-use"),
+        (vec![base(), from_snapshot(droplet(2, "staging", &[]))], "web-snapshot"),
+        (vec![from_snapshot(base())], "web-snapshot"),
+    ] {
+        assert_eq!(chosen_snapshot(droplets, &snapshots).0, expected);
+    }
 }

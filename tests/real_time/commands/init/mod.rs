@@ -441,7 +441,7 @@ fn on_terminal(plain: &Command, answers: &str) -> String {
 }
 
 #[test]
-fn an_old_snapshot_is_replaced_on_a_terminal_and_kept_with_a_warning_in_scripts() {
+fn an_old_snapshot_is_only_used_if_it_is_named_and_then_with_a_warning() {
     let api = account("cluster = { clones = 0 }");
     let taken_at = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(200 * 24 + 1);
     let server = rewritten(&api, move |_, body| {
@@ -456,23 +456,19 @@ fn an_old_snapshot_is_replaced_on_a_terminal_and_kept_with_a_warning_in_scripts(
     });
 
     let home = Home::new();
-    let (code, document, err) = home.run(&api, &["init", "--yes", "--api-url", &server.address]);
+    let named = ["init", "--yes", "--snapshot", "web-snapshot", "--api-url", &server.address];
+    let (code, document, err) = home.run(&api, &named);
     assert_eq!((code, &document["snapshot"]), (0, &json!("web-snapshot")), "{err}");
     assert!(err.contains("warning: the snapshot web-snapshot is 200 days old"), "{err}");
     let (code, document, _) = home.run(&api, &["doctor", "--api-url", &server.address]);
     assert!(code == 0 && document["checks"].to_string().contains("200 days old"), "{document}");
 
-    for (answer, snapshot) in [("n", "web-snapshot"), ("", "web-snapshot-2")] {
-        let home = Home::new();
-        on_terminal(
-            &home.command(&api, &["init", "--api-url", &server.address]),
-            &format!("{answer}\n\ny\n"),
-        );
-        assert_eq!(
-            parse_str(&read(&home.config()), "test").unwrap().cluster().spec.snapshot,
-            snapshot
-        );
+    // The second run finds the snapshot of the first, as after an interruption.
+    for _ in 0..2 {
+        let (code, document, err) = Home::new().run(&api, &["init", "--yes"]);
+        assert_eq!((code, &document["snapshot"]), (0, &json!("web-snapshot-2")), "{err}");
     }
+    assert_eq!(api.world.with(|world| world.images().len()), 2);
 }
 
 #[test]

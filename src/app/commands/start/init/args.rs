@@ -25,8 +25,8 @@ pub struct InitArgs {
     /// Set up droplets that fetch their own work, such as the workers of a queue
     #[arg(long, conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
     pub no_load_balancer: bool,
-    /// The snapshot, by name or ID. It is taken if it does not exist [default: the droplet's
-    /// newest]
+    /// The snapshot, by name or ID. It is taken if it does not exist [default: the one that
+    /// existing clones run, or else a fresh one]
     #[arg(long, value_name = "NAME|ID")]
     pub snapshot: Option<String>,
     /// The tag of the cluster's droplets [default: chosen by the droplet's name]

@@ -206,9 +206,7 @@ pub async fn run(
     }
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
-    let now = init.client.clock().now();
-    let flags = ClusterFlags::as_given(global);
-    init.choices.review_snapshot(&mut proposal, &inventory, now, &flags, console)?;
+    init.warn_of_old_snapshot(&proposal, &inventory);
     let mut survey = Box::pin(init.survey(&proposal, &https)).await?;
 
     let (cluster, clone_key) = init.choose_settings(&proposal, &inventory).await?;
@@ -309,6 +307,18 @@ impl<'a> Init<'a> {
 
     fn warn(&self, text: &str) {
         self.console.warn(&safe(text, self.console.style));
+    }
+
+    /// Warns if the snapshot that the user has named, or that clones run, is old.
+    fn warn_of_old_snapshot(&self, proposal: &Proposal, inventory: &Inventory) {
+        let Wanted::Found(image) = &proposal.snapshot else { return };
+        let Some(days) = image.days_if_old(inventory.at) else { return };
+        let deploy = ClusterFlags::as_given(self.global).command("deploy");
+        self.warn(&format!(
+            "the snapshot {} is {days} days old, so clones lack what has changed on {} since. For \
+             a fresh one, pass --snapshot with a new name, or run `{deploy}` afterwards",
+            image.name, proposal.base.name
+        ));
     }
 
     /// Completes a message that says to run `init` again.

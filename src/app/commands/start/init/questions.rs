@@ -5,10 +5,7 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use jiff::Timestamp;
-
 use super::InitArgs;
-use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
@@ -16,7 +13,7 @@ use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::control::setup::{
     Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
 };
-use crate::model::cluster::{Image, owning_cluster};
+use crate::model::cluster::Image;
 use crate::model::policy::Policy;
 use crate::util::amount::plural;
 use crate::util::suggest::nearest;
@@ -147,45 +144,6 @@ impl Choices {
 
     pub fn can_ask(&self, console: Console) -> bool {
         console.can_ask && !self.args.yes
-    }
-
-    /// Proposes a fresh snapshot instead of an old one. Where it cannot ask, it only warns.
-    pub fn review_snapshot(
-        &self,
-        proposal: &mut Proposal,
-        inventory: &Inventory,
-        now: Timestamp,
-        flags: &ClusterFlags,
-        console: Console,
-    ) -> Result<(), Failure> {
-        let Wanted::Found(image) = &proposal.snapshot else { return Ok(()) };
-        let Some(days) = image.days_if_old(now) else { return Ok(()) };
-        let problem = format!(
-            "snapshot {} is {days} days old, so clones lack what has changed on {} since",
-            image.name, proposal.base.name
-        );
-
-        // If there are clones, another machine scales this cluster already, and both need the same
-        // snapshot.
-        let has_clones = proposal
-            .others
-            .iter()
-            .flat_map(|other| &other.tags)
-            .any(|tag| owning_cluster(tag).is_some());
-        if has_clones || self.wishes.snapshot.is_some() || !self.can_ask(console) {
-            let deploy = flags.command("deploy");
-            let advice = format!(
-                "For a fresh one, pass --snapshot with a new name, or run `{deploy}` afterwards"
-            );
-            console.warn(&safe(&format!("the {problem}. {advice}"), console.style));
-            return Ok(());
-        }
-
-        console.note(&safe(&format!("The {problem}."), console.style));
-        if ask_yes("Take a fresh snapshot instead?", console)? {
-            proposal.use_fresh_snapshot(inventory);
-        }
-        Ok(())
     }
 
     pub fn ask_port(&self, proposal: &mut Proposal, console: Console) -> Result<(), Failure> {
