@@ -29,6 +29,7 @@ mod proxy;
 mod recording;
 mod release;
 mod released;
+mod remote_api;
 #[path = "../random/actors/run/recording.rs"]
 mod request_log;
 mod reserved_port;

@@ -9,8 +9,8 @@ use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};
 use crate::model::findings::Level;
 use crate::model::survey::{
-    Facts, Forwarding, SurveyReport, Topic, connection_notes, judge_base, judge_changes,
-    judge_clone,
+    Danger, Facts, Finding, Forwarding, SurveyReport, Topic, connection_notes, judge_base,
+    judge_changes, judge_clone,
 };
 
 /// How recently a file on a base droplet must have changed to count as a sign of local data.
@@ -132,22 +132,30 @@ impl Survey {
         Self { droplet: droplet.clone(), report, facts: None }
     }
 
-    /// Returns the findings and gaps as notes, because a guess must not change an exit code.
+    /// Returns the findings that show harm in a running cluster, which fail `doctor`.
+    pub fn problems(&self) -> Vec<Diagnosis> {
+        let harmful = self.report.findings.iter().filter(|finding| shows_harm(finding));
+        harmful.map(|finding| self.diagnose(finding, Level::Error)).collect()
+    }
+
+    fn diagnose(&self, finding: &Finding, level: Level) -> Diagnosis {
+        let problem = format!("{}: {}", self.droplet.name, finding.evidence);
+        // Also for a clone, the cause is on the base droplet.
+        let about = super::Topic::BaseDroplet;
+        Diagnosis::new(level, about, problem, &finding.consequence, finding.linked_remedy())
+    }
+
+    /// Returns the other findings and the gaps as notes, because a guess must not change an exit
+    /// code.
     pub fn notes(&self) -> Vec<Diagnosis> {
         let name = &self.droplet.name;
-        // Also for a clone, the cause is on the base droplet.
         let about = super::Topic::BaseDroplet;
 
         let mut notes = Vec::new();
         for finding in self.report.findings.iter().chain(&self.report.notes) {
-            let problem = format!("{name}: {}", finding.evidence);
-            notes.push(Diagnosis::new(
-                Level::Info,
-                about,
-                problem,
-                &finding.consequence,
-                finding.linked_remedy(),
-            ));
+            if !shows_harm(finding) {
+                notes.push(self.diagnose(finding, Level::Info));
+            }
         }
         for gap in &self.report.gaps {
             notes.push(Diagnosis::new(
@@ -170,6 +178,12 @@ impl Survey {
             advice.as_deref().unwrap_or("Run this again with a login that may run any command");
         Self::skipped(droplet, &reason, remedy)
     }
+}
+
+/// Returns true if harm is being done. Data on the base droplet proves none, because clones may
+/// never write to their copy.
+fn shows_harm(finding: &Finding) -> bool {
+    matches!(finding.danger, Some(Danger::WrittenDatabase | Danger::OpenPage))
 }
 
 /// Returns the arguments before the domains. The first lines of `main.sh` explain them.

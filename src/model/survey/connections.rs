@@ -22,6 +22,7 @@ pub(crate) fn connection_notes(facts: &Facts, max_droplets: usize) -> Vec<Findin
             evidence: describe(server, connections, max_droplets),
             consequence: CONSEQUENCE.to_owned(),
             remedy: REMEDY.to_owned(),
+            danger: None,
         });
     }
     notes

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::facts::{Facts, Folder, Process, Section};
-use super::report::{Risk, SurveyReport, Topic};
+use super::report::{Danger, Risk, SurveyReport, Topic};
 use super::start::is_application;
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
@@ -69,11 +69,39 @@ const SOURCE_FOLDERS: &str =
 const UPLOAD_PATHS: [&str; 4] =
     ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
 
+/// The lowest ID of a database that a user has created in PostgreSQL.
+const FIRST_USER_OID: u32 = 16_384;
+
+/// What was found at one path.
+struct Evidence {
+    text: String,
+    danger: Option<Danger>,
+}
+
+/// The recent files in a folder and its subfolders.
+#[derive(Clone, Copy, Default)]
+struct Count {
+    files: usize,
+    danger: Option<Danger>,
+}
+
+impl Count {
+    fn harmless(files: u32) -> Self {
+        Self { files: files as usize, danger: None }
+    }
+
+    fn dangerous(files: u32, danger: Danger) -> Self {
+        Self { files: files as usize, danger: Some(danger) }
+    }
+}
+
 pub fn judge_base(facts: &Facts, report: &mut SurveyReport) {
     find_database_servers(facts, report);
 
-    let databases =
-        sqlite_files(facts).map(|path| format!("{} is an SQLite database", place(facts, path)));
+    let databases = sqlite_files(facts).map(|path| Evidence {
+        text: format!("{} is an SQLite database", place(facts, path)),
+        danger: Some(Danger::LocalData),
+    });
     add_limited(report, &DATABASE, databases.collect());
 
     let files = describe_folders(facts, "file", "in 30 days", |folder| {
@@ -91,20 +119,44 @@ pub fn judge_base(facts: &Facts, report: &mut SurveyReport) {
 /// Reports data that was written on a clone. Files of any owner count, as no person works there.
 pub fn judge_clone(facts: &Facts, report: &mut SurveyReport) {
     let period = "since the clone was created";
-    let mut evidence: Vec<String> = sqlite_files(facts)
-        .map(|path| format!("{} was written {period}", place(facts, path)))
-        .collect();
+    let databases = sqlite_files(facts).map(|path| Evidence {
+        text: format!("{} was written {period}", place(facts, path)),
+        danger: Some(Danger::WrittenDatabase),
+    });
+    let mut evidence: Vec<Evidence> = databases.collect();
 
     evidence.extend(describe_folders(facts, "file", period, |folder| {
         if holds_sessions(folder) || holds_uploads(facts, folder) {
-            return folder.files;
+            return Count::harmless(folder.files);
         }
-        if is_work_folder(facts, folder) { 0 } else { count_beside_sqlite(facts, folder) }
+        if is_work_folder(facts, folder) {
+            return Count::default();
+        }
+        if has_written_tables(folder) {
+            return Count::dangerous(folder.files, Danger::WrittenDatabase);
+        }
+        Count::harmless(count_beside_sqlite(facts, folder))
     }));
     add_limited(report, &WRITTEN_ON_CLONE, evidence);
 
     report.require(Topic::Data, facts, &[Section::Files]);
     report.conclude(Topic::Data, &format!("found none that was written {period}"));
+}
+
+/// Returns true if tables of a user's database in PostgreSQL or MySQL have changed. Both servers
+/// write other files whenever they start, even if nothing uses them.
+fn has_written_tables(folder: &Folder) -> bool {
+    let parts: Vec<&str> = folder.path.split('/').collect();
+    match parts[..] {
+        // PostgreSQL rewrites one cache file in the folder of each database that it opens.
+        [.., "base", id] => {
+            id.parse().is_ok_and(|id: u32| id >= FIRST_USER_OID) && folder.files > 1
+        }
+        [.., "lib", "mysql", name] => {
+            !name.starts_with('#') && !has_part(name, "mysql sys performance_schema")
+        }
+        _ => false,
+    }
 }
 
 /// Returns the product's name if a program is a server that keeps data.
@@ -144,10 +196,11 @@ fn find_database_servers(facts: &Facts, report: &mut SurveyReport) {
     }
 
     for (server, size) in sizes {
-        match size {
-            Some(bytes) => report.add(&DATABASE, format!("{server}, with {}", format_size(bytes))),
-            None => report.add(&DATABASE, server),
-        }
+        let evidence = match size {
+            Some(bytes) => format!("{server}, with {}", format_size(bytes)),
+            None => server,
+        };
+        report.add_with_danger(&DATABASE, evidence, Some(Danger::LocalData));
     }
 }
 
@@ -187,25 +240,26 @@ fn sqlite_files(facts: &Facts) -> impl Iterator<Item = &String> {
         .filter(|path| !is_disposable(facts, path) && !has_part(path, TOOL_FOLDERS))
 }
 
-fn count_sessions(folder: &Folder) -> u32 {
-    if holds_sessions(folder) { folder.files } else { 0 }
+fn count_sessions(folder: &Folder) -> Count {
+    Count::harmless(if holds_sessions(folder) { folder.files } else { 0 })
 }
 
-/// Counts uploads, and other files that a running application has probably written.
-fn count_application_files(facts: &Facts, folder: &Folder) -> u32 {
+/// Counts uploads, and other files that a running application has probably written. Those others
+/// can be anything, so they are no danger.
+fn count_application_files(facts: &Facts, folder: &Folder) -> Count {
     if holds_sessions(folder) {
-        return 0;
+        return Count::default();
     }
     if holds_uploads(facts, folder) {
-        return folder.files;
+        return Count::dangerous(folder.files, Danger::LocalData);
     }
     // PostgreSQL and MySQL are reported as running servers, so their files do not count here.
     if is_work_folder(facts, folder) || has_part(&folder.path, "postgresql mysql") {
-        return 0;
+        return Count::default();
     }
     let has_writer =
         facts.processes.values().any(|process| may_have_written(facts, process, folder));
-    if has_writer { count_beside_sqlite(facts, folder) } else { 0 }
+    Count::harmless(if has_writer { count_beside_sqlite(facts, folder) } else { 0 })
 }
 
 /// Counts files that no deployment brought. Folders with SQLite files are reported separately.
@@ -328,43 +382,47 @@ fn describe_folders(
     facts: &Facts,
     noun: &str,
     period: &str,
-    count: impl Fn(&Folder) -> u32,
-) -> Vec<String> {
+    count: impl Fn(&Folder) -> Count,
+) -> Vec<Evidence> {
     let mut totals = count_with_subfolders(facts, count);
-    totals.stable_sort_by_key(|(_, total)| Reverse(*total));
+    totals.stable_sort_by_key(|(_, total)| Reverse(total.files));
     let at_least = if facts.finished.contains(&Section::Files) { "" } else { "at least " };
-    let describe = |(path, total)| {
-        format!("{} got {at_least}{} {period}", place(facts, path), plural(total, noun))
+    let describe = |(path, Count { files, danger })| Evidence {
+        text: format!("{} got {at_least}{} {period}", place(facts, path), plural(files, noun)),
+        danger,
     };
     totals.into_iter().map(describe).collect()
 }
 
 /// Returns the topmost folders in which files count, each with the files in and below it.
-fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> u32) -> Vec<(&str, usize)> {
+fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> Count) -> Vec<(&str, Count)> {
     // Sorting puts subfolders right after their parent, so that they can be added to its total.
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
     folders.stable_sort_by_key(|folder| Path::new(&folder.path));
 
-    let mut totals: Vec<(&str, usize)> = Vec::new();
+    let mut totals: Vec<(&str, Count)> = Vec::new();
     for folder in folders {
-        let files = count(folder) as usize;
-        if files == 0 || is_disposable(facts, &folder.path) {
+        let own = count(folder);
+        if own.files == 0 || is_disposable(facts, &folder.path) {
             continue;
         }
         match totals.last_mut() {
             Some((parent, total)) if Path::new(&folder.path).starts_with(*parent) => {
-                *total += files;
+                total.files += own.files;
+                total.danger = total.danger.or(own.danger);
             }
-            _ => totals.push((&folder.path, files)),
+            _ => totals.push((&folder.path, own)),
         }
     }
     totals
 }
 
-fn add_limited(report: &mut SurveyReport, risk: &Risk, evidence: Vec<String>) {
+/// Adds the first few paths, dangerous ones before the others, and counts the rest.
+fn add_limited(report: &mut SurveyReport, risk: &Risk, mut evidence: Vec<Evidence>) {
+    evidence.stable_sort_by_key(|found| found.danger.is_none());
     let omitted = evidence.len().saturating_sub(MAX_PATHS);
-    for line in evidence.into_iter().take(MAX_PATHS) {
-        report.add(risk, line);
+    for Evidence { text, danger } in evidence.into_iter().take(MAX_PATHS) {
+        report.add_with_danger(risk, text, danger);
     }
     if omitted > 0 {
         report.add(risk, format!("the same goes for {}", plural(omitted, "more path")));

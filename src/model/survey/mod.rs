@@ -2,8 +2,8 @@
 //!
 //! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network`, `once` and
 //! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the
-//! results. A finding is a guess, so it never prevents anything. `connections` and `rate_limits`
-//! only add notes.
+//! results. A finding is a guess, so only one with a `Danger` stops anything. `connections` and
+//! `rate_limits` only add notes.
 
 mod changes;
 mod connections;
@@ -25,7 +25,7 @@ pub(crate) use changes::judge_changes;
 pub(crate) use connections::connection_notes;
 pub(crate) use facts::Facts;
 pub(crate) use names::www_twin;
-pub(crate) use report::{Finding, REMEDIES_PAGE, SurveyReport, Topic};
+pub(crate) use report::{Danger, Finding, REMEDIES_PAGE, SurveyReport, Topic};
 
 use crate::model::cluster::{Droplet, HealthCheck};
 

@@ -15,6 +15,7 @@ pub fn judge(facts: &Facts, report: &mut SurveyReport) {
             evidence: format!("nginx's `{name}` answers with a server error, in {file}"),
             consequence: CONSEQUENCE.to_owned(),
             remedy: format!("Set `{name}_status 429`"),
+            danger: None,
         };
         if !report.notes.contains(&note) {
             report.notes.push(note);

@@ -77,6 +77,17 @@ pub(super) struct Risk {
     pub remedy: &'static str,
 }
 
+/// A consequence that cannot be repaired afterwards. Findings without one are only warnings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Danger {
+    /// The base droplet has a database or uploads, so clones would lose what is written to them.
+    LocalData,
+    /// A database on a clone has been written to.
+    WrittenDatabase,
+    /// The load balancer lets the public reach a page that is meant for the private network.
+    OpenPage,
+}
+
 /// Something that would probably go wrong with clones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
@@ -84,6 +95,8 @@ pub struct Finding {
     pub evidence: String,
     pub consequence: String,
     pub remedy: String,
+    #[serde(skip)]
+    pub danger: Option<Danger>,
 }
 
 impl Finding {
@@ -126,11 +139,21 @@ pub struct SurveyReport {
 
 impl SurveyReport {
     pub(super) fn add(&mut self, risk: &Risk, evidence: String) {
+        self.add_with_danger(risk, evidence, None);
+    }
+
+    pub(super) fn add_with_danger(
+        &mut self,
+        risk: &Risk,
+        evidence: String,
+        danger: Option<Danger>,
+    ) {
         let finding = Finding {
             topic: risk.topic,
             evidence,
             consequence: risk.consequence.to_owned(),
             remedy: risk.remedy.to_owned(),
+            danger,
         };
         if !self.findings.contains(&finding) {
             self.findings.push(finding);

@@ -461,3 +461,53 @@ proptest! {
         }
     }
 }
+
+fn dangers(report: &SurveyReport) -> Vec<Option<Danger>> {
+    report.findings.iter().map(|finding| finding.danger).collect()
+}
+
+#[test]
+fn only_databases_uploads_and_open_pages_are_dangers_on_a_base_droplet() {
+    for (lines, expected) in [
+        ("sqlite /var/www/shop/shop.db", Some(Danger::LocalData)),
+        ("process 30 1 105 postgres /system.slice/postgresql.service", Some(Danger::LocalData)),
+        ("files 3 3 other 33 /var/www/shop/uploads", Some(Danger::LocalData)),
+        (
+            "files 9 9 other 33 /var/www/shop/data; files 1 1 other 33 /var/www/shop/data/uploads",
+            Some(Danger::LocalData),
+        ),
+        ("site 1 default; site-rule 1 private-page /etc/a", Some(Danger::OpenPage)),
+        ("files 3 3 other 33 /var/www/shop/reports", None),
+        ("files 3 3 session 33 /var/lib/php/sessions", None),
+        ("site 1 default; site-rule 1 visitors /etc/a", None),
+    ] {
+        let report = judge(&format!("{STATELESS}\n{}", lines.replace("; ", "\n")));
+        assert_eq!(dangers(&report), [expected], "{lines}");
+    }
+}
+
+#[test]
+fn uploads_are_named_even_beside_many_fuller_folders() {
+    let mut lines = vec!["files 1 1 other 33 /var/www/shop/uploads".to_owned()];
+    lines.extend((1..=5).map(|number| format!("files 9 9 other 33 /var/www/shop/out{number}")));
+    let report = judge(&format!("{STATELESS}\n{}", lines.join("\n")));
+    assert_eq!(dangers(&report), [Some(Danger::LocalData), None, None, None, None]);
+}
+
+#[test]
+fn a_database_server_that_only_starts_on_a_clone_is_no_danger() {
+    for (line, is_danger) in [
+        ("sqlite /var/www/shop/shop.db", true),
+        ("files 3 3 other 105 /var/lib/postgresql/15/main/base/16384", true),
+        ("files 1 1 other 106 /var/lib/mysql/shop", true),
+        ("files 1 1 other 105 /var/lib/postgresql/15/main/base/16384", false),
+        ("files 4 4 other 105 /var/lib/postgresql/15/main/base/5", false),
+        ("files 2 2 other 105 /var/lib/postgresql/15/main/pg_wal", false),
+        ("files 6 6 other 106 /var/lib/mysql", false),
+        ("files 6 6 other 106 /var/lib/mysql/#innodb_redo", false),
+        ("files 2 2 other 33 /var/www/shop/uploads", false),
+    ] {
+        let report = judge_clone(&Facts::parse(["user 0", line, "done files"].into_iter()));
+        assert_eq!(dangers(&report), [is_danger.then_some(Danger::WrittenDatabase)], "{line}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::facts::{Directive, Facts, RuleKind, Section, Site};
 use super::network::server_on;
-use super::report::{Risk, SurveyReport, Topic};
+use super::report::{Danger, Risk, SurveyReport, Topic};
 use super::{Forwarding, sites};
 
 const SHARED_LIMIT: Risk = Risk {
@@ -40,7 +40,7 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut SurveyReport) 
     }
     for file in files_that_would_open(facts, &visited, forwarding) {
         let evidence = format!("{server} limits a page to the private network, in {file}");
-        report.add(&OPENED_PAGE, evidence);
+        report.add_with_danger(&OPENED_PAGE, evidence, Some(Danger::OpenPage));
     }
     for rule in visited.iter().flat_map(|site| &site.access_rules) {
         if rule.kind == RuleKind::Visitors {

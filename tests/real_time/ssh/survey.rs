@@ -8,8 +8,11 @@ use serde_json::Value;
 
 use super::fleet::Fleet;
 use crate::commands::type_into;
+use crate::remote_api::RemoteApi;
 
 const UNPREPARED: &str = include_str!("../../surveys/unprepared.txt");
+const STATELESS: &str = include_str!("../../surveys/stateless.txt");
+const PRIVATE_PAGE: &str = "site 1 default\nsite-rule 1 private-page /etc/nginx/nginx.conf";
 
 /// Replaces the program that starts the script.
 fn answer(fleet: &Fleet, droplet: &str, facts: &str) {
@@ -32,17 +35,99 @@ fn unprepared_droplet() -> Fleet {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn a_script_gets_warnings_and_succeeds() {
+fn a_script_stops_for_a_database_uploads_or_an_open_page() {
     let fleet = unprepared_droplet();
-    for flag in ["--dry-run", "--yes"] {
+    for (facts, evidence) in [
+        ("sqlite /var/www/shop/shop.db", "shop.db is an SQLite database"),
+        ("files 3 3 other 33 /var/www/shop/uploads", "uploads got 3 files"),
+        (PRIVATE_PAGE, "limits a page to the private network"),
+    ] {
+        answer(&fleet, "web-1", &format!("{STATELESS}{facts}"));
+        let (code, _, err) = fleet.run(&["init", "--ssh", "--yes"]);
+        let refusal = err.split_once("is not ready to be cloned").unwrap_or_default().1;
+        assert!(
+            code == 3 && refusal.contains(evidence) && refusal.contains("--ssh=false"),
+            "{err}"
+        );
         assert!(fleet.api.is_unchanged());
-        let (code, out, err) = fleet.run(&["init", "--ssh", flag, "-o", "json"]);
-        assert!(code == 0 && err.contains("warning: web-1: PostgreSQL runs here"), "{err}");
+    }
 
+    let logins = fleet.count_connections("web-1");
+    let (code, _, err) = fleet.run(&["init", "--ssh", "--sudo", "--yes", "--ssh=false"]);
+    assert_eq!((code, fleet.count_connections("web-1")), (0, logins), "{err}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_dry_run_shows_the_whole_survey_and_says_that_init_would_stop() {
+    let fleet = unprepared_droplet();
+    let (code, out, err) = fleet.run(&["init", "--ssh", "--dry-run", "-o", "json"]);
+    assert!(code == 0 && err.contains("warning: web-1: PostgreSQL runs here"), "{err}");
+    assert!(err.contains("without --dry-run, this would stop"), "{err}");
+
+    let document: Value = serde_json::from_str(&out).unwrap();
+    assert_eq!(document["survey"]["findings"][1]["link"], "docs/preparing.md#https");
+    assert!(fleet.api.is_unchanged());
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn other_findings_only_warn_a_script() {
+    let fleet = unprepared_droplet();
+    answer(&fleet, "web-1", &format!("{STATELESS}files 3 3 session 33 /var/lib/php/sessions"));
+    let (code, out, err) = fleet.run(&["init", "--ssh", "--yes", "-o", "json"]);
+    assert!(code == 0 && err.contains("warning: web-1: /var/lib/php/sessions got"), "{err}");
+    assert!(out.contains("The cluster web is set up"), "{out}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn yes_accepts_the_survey_unless_the_api_is_on_loopback() {
+    let fleet = unprepared_droplet();
+    let (code, _, err) = fleet.run(&["init", "--yes", "--dry-run"]);
+    assert_eq!((code, fleet.count_connections("web-1")), (0, 0), "{err}");
+
+    let remote = RemoteApi::before(&fleet.api);
+    let init = |flags: &[&str]| {
+        let output = remote.direct(fleet.command(&["init", "--yes"]).args(flags)).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    };
+    let (code, err) = init(&["--ssh=false", "--dry-run"]);
+    assert_eq!((code, fleet.count_connections("web-1")), (0, 0), "{err}");
+
+    let (code, err) = init(&[]);
+    assert!(code == 3 && err.contains("not ready to be cloned: PostgreSQL runs here"), "{err}");
+    assert!(fleet.api.is_unchanged());
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_login_that_fails_does_not_stop_a_script() {
+    let fleet = unprepared_droplet();
+    fleet.refuse_key("web-1");
+    let remote = RemoteApi::before(&fleet.api);
+    let output = remote.direct(&mut fleet.command(&["init", "--yes"])).output().unwrap();
+
+    let err = String::from_utf8(output.stderr).unwrap();
+    let note = "note: web-1 was not checked from the inside: the survey could not run";
+    assert!(output.status.success() && err.contains(note), "{err}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_doctor_fails_for_a_database_that_is_written_on_a_clone_or_an_open_page() {
+    let fleet = Fleet::start(1);
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &config.replace("max = 30", "max = 5"));
+    let database = "sqlite /var/www/shop/shop.db";
+    for (on_base, on_clone, expected) in
+        [(database, "", 0), (database, database, 1), (PRIVATE_PAGE, "", 1)]
+    {
+        answer(&fleet, "base", &format!("{STATELESS}{on_base}"));
+        answer(&fleet, "web001", &format!("user 0\n{on_clone}\ndone files"));
+        let (code, out, _) = fleet.run(&["doctor", "--ssh", "-o", "json"]);
         let document: Value = serde_json::from_str(&out).unwrap();
-        assert_eq!(document["survey"]["findings"][1]["link"], "docs/preparing.md#https");
-        assert_ne!(document["success"], false);
-        assert!(!out.contains("is ready"), "{out}");
+        assert_eq!((code, &document["success"]), (expected, &(expected == 0).into()), "{out}");
     }
 }
 

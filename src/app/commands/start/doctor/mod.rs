@@ -283,6 +283,7 @@ async fn log_in_and_report(
     }
     for survey in &mut surveys {
         survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
+        found.extend(survey.problems());
     }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 

@@ -53,9 +53,12 @@ pub struct InitArgs {
     /// Give a new load balancer HTTPS with this certificate of your account, by name or ID
     #[arg(long, value_name = "NAME|ID", conflicts_with_all = ["no_load_balancer", "undo", "print"])]
     pub certificate: Option<String>,
-    /// Log in to the droplet to see whether it can be cloned. This only reads
-    #[arg(long, conflicts_with_all = ["undo", "print"])]
-    pub ssh: bool,
+    /// Log in to the droplet to see whether it can be cloned. This only reads. `--ssh=false` skips
+    /// that survey [default: ask, or true with --yes]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", overrides_with = "ssh")]
+    #[arg(conflicts_with_all = ["undo", "print"])]
+    pub ssh: Option<bool>,
     /// The user for all logins to droplets. It is saved as `ssh_user` [default: root]
     #[arg(long, value_name = "NAME", value_parser = parse_user_name)]
     #[arg(conflicts_with_all = ["undo", "print"])]
@@ -90,7 +93,7 @@ impl InitArgs {
     }
 
     pub(super) fn asks_for_survey(&self) -> bool {
-        self.ssh || self.sudo
+        self.ssh.unwrap_or(self.sudo)
     }
 }
 

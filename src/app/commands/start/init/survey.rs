@@ -6,7 +6,7 @@ use super::questions::ask_yes;
 use crate::app::commands::start::survey::{checklist, print_lines};
 use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, safe};
-use crate::app::program::exit::Failure;
+use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{
     Balancer, CloneIdentity, Survey, SurveyLogin, Unchecked, UserSource, check_access,
 };
@@ -53,13 +53,41 @@ impl Init<'_> {
         } else {
             print_lines(&survey, self.console);
         }
-        if !survey.report.findings.is_empty()
-            && self.choices.can_ask(self.console)
-            && !self.global.dry_run
-        {
-            self.console.confirm("Continue anyway?")?;
-        }
+        self.review_findings(&survey)?;
         Ok(survey)
+    }
+
+    /// Lets a person decide about any finding. A script stops at a danger, because `--yes` does not
+    /// accept a loss of data.
+    fn review_findings(&self, survey: &Survey) -> Result<(), Failure> {
+        let findings = &survey.report.findings;
+        if findings.is_empty() {
+            return Ok(());
+        }
+        if self.choices.can_ask(self.console) {
+            return if self.global.dry_run {
+                Ok(())
+            } else {
+                self.console.confirm("Continue anyway?")
+            };
+        }
+
+        let dangers = findings.iter().filter(|finding| finding.danger.is_some());
+        let evidence: Vec<&str> = dangers.map(|finding| finding.evidence.as_str()).collect();
+        if evidence.is_empty() {
+            return Ok(());
+        }
+        let refusal = format!(
+            "{} is not ready to be cloned: {}. Fix that as {REMEDIES_PAGE} explains. If the survey \
+             is wrong, pass --ssh=false to skip it",
+            survey.droplet.name,
+            evidence.join("; ")
+        );
+        if self.global.dry_run {
+            self.warn(&format!("without --dry-run, this would stop, because {refusal}"));
+            return Ok(());
+        }
+        Err(Failure::new(Exit::Refused, refusal))
     }
 
     fn may_log_in(&self, name: &str) -> Result<bool, Failure> {
@@ -67,8 +95,11 @@ impl Init<'_> {
             return Ok(true);
         }
         // A simulator invents its addresses, which may belong to someone else.
-        if !self.choices.can_ask(self.console) || self.existing.api_url.is_loopback() {
+        if self.args.ssh == Some(false) || self.existing.api_url.is_loopback() {
             return Ok(false);
+        }
+        if !self.choices.can_ask(self.console) {
+            return Ok(self.args.yes);
         }
         let question =
             format!("Log in to {name} to see whether it can be cloned? This only reads.");
@@ -95,6 +126,7 @@ impl Init<'_> {
                     evidence: diagnosis.problem,
                     consequence: diagnosis.consequence,
                     remedy: diagnosis.solution,
+                    danger: None,
                 })),
                 Err(unchecked) => add_unchecked(topic, &unchecked, report),
             }
