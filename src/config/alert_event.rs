@@ -67,15 +67,18 @@ pub(crate) enum AlertEvent {
     CertificateExpiring,
     /// The load balancer has an error, or its requests have vanished.
     TrafficLost,
+    /// A firewall protects the base droplet, but none protects its public clones.
+    ClonesUnprotected,
     Recovered,
 }
 
 impl AlertEvent {
     pub fn all() -> impl Iterator<Item = Self> {
-        NotifyEvent::ALL
-            .map(Self::from)
-            .into_iter()
-            .chain([Self::CertificateExpiring, Self::TrafficLost])
+        NotifyEvent::ALL.map(Self::from).into_iter().chain([
+            Self::CertificateExpiring,
+            Self::TrafficLost,
+            Self::ClonesUnprotected,
+        ])
     }
 
     pub fn is_lasting(self) -> bool {
@@ -95,6 +98,7 @@ impl AlertEvent {
             Self::DiskFull => "disk_full",
             Self::CertificateExpiring => "certificate_expiring",
             Self::TrafficLost => "traffic_lost",
+            Self::ClonesUnprotected => "clones_unprotected",
             Self::Recovered => "recovered",
         }
     }

@@ -399,6 +399,16 @@ impl Cloud for SimulatedCloud {
         self.call("GET", "/v2/firewalls".to_owned(), |world| Ok(world.firewalls())).await
     }
 
+    async fn add_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        let path = format!("/v2/firewalls/{firewall}/tags");
+        self.call("POST", path, |world| world.add_firewall_tag(firewall, tag)).await
+    }
+
+    async fn remove_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        let path = format!("/v2/firewalls/{firewall}/tags");
+        self.call("DELETE", path, |world| world.remove_firewall_tag(firewall, tag)).await
+    }
+
     async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
         let path = format!("/v2/projects/{project}/resources");
         self.call("POST", path, |world| world.assign_to_project(project, id.0)).await

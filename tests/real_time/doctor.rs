@@ -266,8 +266,9 @@ fn a_load_balancer_that_does_not_measure_requests_is_named() {
 fn each_missing_scope_is_named() {
     let all: Vec<&str> = dropscale::doctor::SCOPES.split_whitespace().collect();
     // Only some configurations need these. Snapshots are also found among the images.
-    let optional = ["snapshot:read", "regions:read", "sizes:read", "account:read"];
-    let further = ["image:create", "firewall:read", "database:read", "block_storage:read"];
+    let optional =
+        ["snapshot:read", "regions:read", "sizes:read", "account:read", "firewall:update"];
+    let further = ["image:create", "database:read", "block_storage:read"];
     for missing in sample(5, all.iter().filter(|scope| !optional.contains(scope))) {
         let mut scenario = scenario("");
         scenario.account.scopes = Some(

@@ -63,7 +63,7 @@ async fn a_clone_joins_the_project_of_the_load_balancer() {
 #[tokio::test(start_paused = true)]
 async fn a_firewall_that_does_not_protect_clones_is_reported_before_the_first_one_is_added() {
     for (firewall, balancer, reported) in [
-        ("name = \"fw\"", "", "the firewall \"fw\" protects the base droplet, but not its clones"),
+        ("name = \"fw\"", "", "the firewall \"fw\""),
         ("name = \"fw\", tag = \"web\"", "", ""),
         ("name = \"fw\", tag = \"other\"", "", ""),
         (

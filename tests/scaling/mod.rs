@@ -10,6 +10,7 @@ mod deleted;
 mod fault_deletes;
 mod fault_locking;
 pub mod faults;
+mod firewalls;
 mod first_day;
 mod first_minute;
 mod forget;

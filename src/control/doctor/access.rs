@@ -3,7 +3,7 @@
 use futures::future;
 
 use super::unchecked::{AccountPart, Unchecked};
-use super::{Diagnosis, Topic, databases, firewalls};
+use super::{Diagnosis, MissingScopes, Topic, databases, firewalls};
 use crate::control::scaling::first_tags;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
@@ -61,6 +61,19 @@ pub(crate) struct Access {
 }
 
 impl Access {
+    /// Makes it a problem, instead of a note, if the token may not read the firewalls.
+    pub fn require_firewall_scope(&mut self) {
+        let Err(unchecked) = &self.firewalls else { return };
+        let Some(scope) = unchecked.missing_scope() else { return };
+        let consequence = "If a cloud firewall protects the base droplet, its clones may have all \
+                           their ports open.";
+        let diagnosis = Diagnosis {
+            consequence: consequence.to_owned(),
+            ..MissingScopes(vec![scope]).explain()
+        };
+        self.firewalls = Ok(vec![diagnosis]);
+    }
+
     pub fn findings(&self) -> Vec<Diagnosis> {
         self.parts().into_iter().flatten().flatten().cloned().collect()
     }

@@ -58,11 +58,7 @@ pub(super) fn protects_others(firewall: &Firewall, peers: &Peers<'_>) -> bool {
 
 fn has_all_droplets_of(firewall: &Firewall, other: &Firewall) -> bool {
     other.droplets.iter().all(|id| firewall.droplets.contains(id))
-        && other.tags.iter().all(|tag| selects(firewall, tag))
-}
-
-fn selects(firewall: &Firewall, tag: &str) -> bool {
-    firewall.tags.iter().any(|name| name.eq_ignore_ascii_case(tag))
+        && other.tags.iter().all(|tag| firewall.selects(tag))
 }
 
 fn check_protection(firewall: &Firewall, peers: &Peers<'_>) -> Option<Diagnosis> {
@@ -70,12 +66,12 @@ fn check_protection(firewall: &Firewall, peers: &Peers<'_>) -> Option<Diagnosis>
     // A clone loses the load balancer's tag when it leaves, so only other tags always protect it.
     let mut lasting_tags =
         clones.first_tags().filter(|tag| clones.balancer_tag.as_ref() != Some(tag));
-    if lasting_tags.any(|tag| selects(firewall, tag)) {
+    if lasting_tags.any(|tag| firewall.selects(tag)) {
         return None;
     }
 
     let selects_balancer_tag =
-        clones.balancer_tag.as_ref().is_some_and(|tag| selects(firewall, tag));
+        clones.balancer_tag.as_ref().is_some_and(|tag| firewall.selects(tag));
     let (gap, consequence) = if selects_balancer_tag {
         (
             "does not protect clones that are leaving the load balancer",

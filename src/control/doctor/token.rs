@@ -9,7 +9,7 @@ use crate::model::findings::Level;
 pub const SCOPES: &str = "droplet:read droplet:create droplet:update droplet:delete tag:read \
                           tag:create tag:delete load_balancer:read load_balancer:update \
                           image:read snapshot:read monitoring:read vpc:read ssh_key:read \
-                          regions:read sizes:read account:read";
+                          regions:read sizes:read account:read firewall:read firewall:update";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingScopes(pub Vec<&'static str>);

@@ -8,12 +8,14 @@
 //! and `run` has what every running operation needs: the lock, and retried requests. `progress` is
 //! what is reported meanwhile, and `result` sums up the results. `backoff` delays the next attempt
 //! after a failure. `response_watch` notices a droplet that passes its health check but fails requests.
-//! `adopt` takes over droplets that dropscale did not create.
+//! `adopt` takes over droplets that dropscale did not create. `firewalls` extends the base droplet's
+//! firewalls to clones.
 
 mod adopt;
 mod backoff;
 mod continuation;
 mod droplet;
+mod firewalls;
 mod housekeeping;
 mod kind;
 mod old_snapshots;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use futures::future::BoxFuture;
-use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
+use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot, watch};
 
 use super::droplet::leave::KEPT;
 use super::result::{
@@ -144,6 +144,7 @@ impl ClusterScaler {
             lease: OnceLock::new(),
             marker: OnceLock::new(),
             record_tag: OnceLock::new(),
+            firewall_remark: OnceCell::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
             has_judged: AtomicBool::new(false),

@@ -104,6 +104,8 @@ requests! {
     pool_history(pool: &'a str) -> Vec<PoolEvent>;
     pool_changes(pool: &'a str) -> Vec<PoolChange>;
     firewalls() -> Vec<Firewall>;
+    add_firewall_tag(firewall: &'a str, tag: &'a str) -> ();
+    remove_firewall_tag(firewall: &'a str, tag: &'a str) -> ();
     assign_to_project(project: &'a str, id: DropletId) -> ();
     tags() -> Vec<TagSummary>;
     count_tagged(tag: &'a str) -> u64;

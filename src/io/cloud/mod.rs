@@ -263,6 +263,24 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
 
+    /// Lets a firewall protect the droplets with an existing tag.
+    fn add_firewall_tag(
+        &self,
+        firewall: &str,
+        tag: &str,
+    ) -> impl Future<Output = Result<()>> + Send {
+        unsupported(&ApiRequest::add_firewall_tag(firewall, tag))
+    }
+
+    /// Ends a firewall's protection of the droplets with a tag.
+    fn remove_firewall_tag(
+        &self,
+        firewall: &str,
+        tag: &str,
+    ) -> impl Future<Output = Result<()>> + Send {
+        unsupported(&ApiRequest::remove_firewall_tag(firewall, tag))
+    }
+
     fn assign_to_project(
         &self,
         project: &str,

@@ -135,6 +135,14 @@ impl ApiRequest {
         [Self::create_tag(tag), Self::tag_droplet(tag, droplet)]
     }
 
+    pub fn add_firewall_tag(firewall: &str, tag: &str) -> Self {
+        Self::post(&["firewalls", firewall, "tags"], "firewall:update", json!({ "tags": [tag] }))
+    }
+
+    pub fn remove_firewall_tag(firewall: &str, tag: &str) -> Self {
+        Self { method: Method::DELETE, ..Self::add_firewall_tag(firewall, tag) }
+    }
+
     pub fn assign_to_project(project: &str, droplet: impl Display) -> Self {
         let body = json!({ "resources": [format!("do:droplet:{droplet}")] });
         Self::post(&["projects", project, "resources"], "project:update", body)

@@ -76,6 +76,7 @@ pub use resources::droplet::{
     Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size,
 };
 pub use resources::firewall::Firewall;
+pub(crate) use resources::firewall_extension::FirewallExtension;
 pub use resources::load_balancer::{
     Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership,
 };

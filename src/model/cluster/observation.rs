@@ -59,6 +59,8 @@ pub struct Observation {
     pub load_balancer: Option<LoadBalancer>,
     /// The firewalls that protect the base droplet, as far as the token may read them.
     pub firewalls: Vec<Firewall>,
+    /// All firewalls of the account, because clones may have some of their own.
+    pub account_firewalls: Vec<Firewall>,
     /// The snapshot that clones are created from, if it was found.
     pub snapshot: Option<Image>,
     /// The other snapshot of the last release, if it still exists.
@@ -140,6 +142,7 @@ impl Observation {
             base: None,
             load_balancer: None,
             firewalls: Vec::new(),
+            account_firewalls: Vec::new(),
             snapshot: None,
             other_snapshot: None,
             snapshots: Arc::default(),

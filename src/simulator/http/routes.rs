@@ -58,6 +58,7 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["firewalls"]) => {
             request.page("firewalls", &world.firewalls(), documents::firewall)
         }
+        ("POST" | "DELETE", ["firewalls", id, "tags"]) => change_firewall_tags(world, request, id),
         ("POST", ["projects", project, "resources"]) => assign_to_project(world, request, project),
         (_, ["tags", ..]) => tag_routes(world, request),
         ("GET", ["monitoring", "metrics", "droplet", name]) => {
@@ -151,6 +152,19 @@ fn tag_routes(world: &mut World, request: &Request) -> Result<Response> {
         }
         _ => Err(ApiError::not_found()),
     }
+}
+
+fn change_firewall_tags(world: &mut World, request: &Request, id: &str) -> Result<Response> {
+    let wrong = || ApiError::unprocessable("tags must be a list of names");
+    for tag in request.body["tags"].as_array().ok_or_else(wrong)? {
+        let tag = tag.as_str().ok_or_else(wrong)?;
+        if request.method == "POST" {
+            world.add_firewall_tag(id, tag)?;
+        } else {
+            world.remove_firewall_tag(id, tag)?;
+        }
+    }
+    Ok(NO_CONTENT)
 }
 
 fn start_action(world: &mut World, request: &Request, id: &str) -> Result<Response> {

@@ -74,6 +74,7 @@ fn for_operation(request: &Request) -> &'static [&'static str] {
         (_, ["domains", ..]) => &["domain:read"],
         (_, ["vpcs"]) => &["vpc:read"],
         (_, ["databases", ..]) => &["database:read"],
+        ("POST" | "DELETE", ["firewalls", _, "tags"]) => &["firewall:update"],
         (_, ["firewalls"]) => &["firewall:read"],
         ("POST", ["projects", ..]) => &["project:update"],
         (_, ["account", "keys"]) => &["ssh_key:read"],

@@ -10,7 +10,7 @@ use super::lasting::ENDLESS_MS;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
 use crate::model::cluster::{
-    DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolChange, PoolEvent,
+    DropletId, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolChange, PoolEvent,
 };
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
@@ -198,23 +198,6 @@ impl World {
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
         project.clone_into(&mut droplet.project);
         Ok(())
-    }
-
-    pub fn firewalls(&self) -> Vec<Firewall> {
-        let Some(config) = &self.scenario.firewall else { return Vec::new() };
-        let base = self.droplets().find(|droplet| droplet.name == self.scenario.cluster.base);
-        let droplets = match base {
-            Some(base) if config.tag.is_none() => vec![DropletId(base.id)],
-            _ => Vec::new(),
-        };
-
-        vec![Firewall {
-            id: "bb4b2611-3d72-467b-8602-280330ecd65c".to_owned(),
-            name: config.name.clone(),
-            droplets,
-            tags: config.tag.iter().cloned().collect(),
-            rule_tags: config.source_tag.iter().cloned().collect(),
-        }]
     }
 
     pub fn pool_members(&self) -> Vec<u64> {

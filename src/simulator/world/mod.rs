@@ -5,6 +5,7 @@ mod advance;
 mod balancers;
 mod certificates;
 mod droplets;
+mod firewalls;
 mod images;
 mod invoice;
 mod lag;
@@ -32,6 +33,7 @@ use super::telemetry::Telemetry;
 use super::workload::Workload;
 use super::{ApiError, Scenario};
 use crate::io::cloud::{ActionStatus, Usage};
+use crate::model::cluster::Firewall;
 
 /// The tag of the droplets in the Autoscale Pool.
 pub const POOL_TAG: &str = "pool";
@@ -118,6 +120,7 @@ pub struct World {
     installed: BTreeMap<u64, Flaw>,
     /// The cluster's load balancer is the last one.
     balancers: Vec<Balancer>,
+    firewalls: Vec<Firewall>,
     check_log: super::reports::CheckLog,
     /// Since when the load balancer has not followed the tag of each of these droplets.
     unfollowed_since_ms: BTreeMap<u64, i64>,

@@ -65,6 +65,7 @@ impl World {
             unfinished_images: Vec::new(),
             installed: BTreeMap::new(),
             balancers: Vec::new(),
+            firewalls: Vec::new(),
             check_log: CheckLog::default(),
             unfollowed_since_ms: BTreeMap::new(),
             tls: Tls::default(),
@@ -104,6 +105,7 @@ impl World {
     fn add_resources(&mut self, scenario: &Scenario) {
         self.add_other_resources();
         self.add_cluster();
+        self.add_configured_firewall();
         for config in &scenario.droplets {
             self.add_neighbours(config);
         }

@@ -62,11 +62,14 @@ impl World {
         Ok(())
     }
 
+    pub(super) fn is_tag_usable(&self, tag: &str) -> bool {
+        let usable_since = self.now_ms - ms(self.scenario.consistency.tag_usable_after);
+        self.tags.get(tag).is_some_and(|created_at| *created_at <= usable_since)
+    }
+
     /// Adds a tag to a droplet. The tag must have existed for `consistency.tag_usable_after`.
     pub fn tag_droplet(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
-        let usable_since = self.now_ms - ms(self.scenario.consistency.tag_usable_after);
-        let is_usable = self.tags.get(tag).is_some_and(|created_at| *created_at <= usable_since);
-        if !is_usable {
+        if !self.is_tag_usable(tag) {
             return Err(ApiError::not_found());
         }
 

@@ -142,8 +142,22 @@ fn the_token_of_the_guide_gets_one_note_about_what_it_cannot_read() {
         Some(dropscale::doctor::SCOPES.split_whitespace().map(str::to_owned).collect());
     let (code, text) = doctor(&Api::of(&limited).url);
     assert_eq!(code, 0, "{text}");
-    assert!(text.contains("may not read them: firewalls, managed databases, volumes\n"), "{text}");
-    assert!(text.contains("also has firewall:read, database:read, block_storage:read\n"), "{text}");
+    assert!(text.contains("may not read them: managed databases, volumes\n"), "{text}");
+    assert!(text.contains("also has database:read, block_storage:read\n"), "{text}");
+}
+
+#[test]
+fn a_token_that_scales_must_see_the_firewalls() {
+    let mut limited = scenario(0, 0.25);
+    let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|it| *it != "firewall:read");
+    limited.account.scopes = Some(scopes.map(str::to_owned).collect());
+    let api = Api::of(&limited);
+    let (code, text) = doctor(&api.url);
+    assert!(code == 4 && text.contains("error: the token lacks the scope firewall:read"), "{text}");
+
+    let home = tempfile::tempdir().unwrap();
+    let (code, text) = run(&mut program(home.path(), &api.url, &["doctor", "--read-only"]));
+    assert!(code == 0 && text.contains("may not read them: firewalls"), "{text}");
 }
 
 #[test]

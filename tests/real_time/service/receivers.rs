@@ -88,3 +88,20 @@ fn each_receiver_hears_of_an_errored_load_balancer_under_a_name_that_it_lists() 
         assert_eq!(message["event"], event);
     }
 }
+
+#[test]
+fn a_clone_without_the_base_droplets_firewall_is_reported_with_the_remedy() {
+    let api = Api::new(1, 0.25);
+    api.world.with(|world| world.add_firewall("wall", &[]));
+    let receiver = Server::always(200, "ok");
+    let config = format!(
+        "notify = [{{ webhook = '{}', events = ['clones_unprotected'] }}]\n{}",
+        receiver.address,
+        super::cluster("web", "web")
+    );
+    let _service = super::Service::start(&api, &config, &[]);
+
+    poll::until("notification", || !receiver.asked().is_empty());
+    let body = &receiver.asked()[0].body;
+    assert!(body.contains("doctl compute firewall add-tags"), "{body}");
+}

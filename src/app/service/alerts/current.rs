@@ -199,12 +199,30 @@ impl CurrentAlerts {
             self.add_failure(problem, cluster);
         }
         self.add_decision(cluster);
+        self.add_open_clones(cluster);
 
         if unread_for >= UNREAD_DELAY
             && let Some(text) = cluster.metrics_outage.as_ref().map(describe_outage)
         {
             let alert = CurrentAlert { has_lasted: true, age: unread_for, ..text.into() };
             self.add(MISSING_METRICS, alert);
+        }
+    }
+
+    fn add_open_clones(&mut self, cluster: &ClusterState) {
+        let Some(observation) = &cluster.observation else { return };
+        let Some(extension) = observation.firewall_extension(&cluster.spec) else { return };
+
+        // The alert lasts while the cluster has no clone, because the next one would be open again.
+        let key = AlertKey::of(AlertEvent::ClonesUnprotected);
+        self.lingering.insert(key);
+        if extension.needs_person(observation, &cluster.spec) {
+            let text = format!(
+                "clones have all their ports open, because only the base droplet is behind {}. {}",
+                extension.names(),
+                extension.advice()
+            );
+            self.add(key, text);
         }
     }
 

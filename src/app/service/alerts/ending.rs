@@ -128,6 +128,7 @@ fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String 
         AlertEvent::AtMaximum => "the cluster's limits allow the droplets that it needs",
         AlertEvent::DropletFailing => "the droplets no longer fail the health check",
         AlertEvent::TokenRefused => "DigitalOcean no longer refuses the token",
+        AlertEvent::ClonesUnprotected => "no firewall leaves the clones out any more",
         AlertEvent::TrafficLost => "the requests are back",
         AlertEvent::CertificateExpiring => "no certificate needs your attention",
         AlertEvent::ReleaseProblem => "the problem with the release is over",

@@ -493,3 +493,38 @@ fn faint_waves_after_an_outage_are_no_relapse() {
     let errors = [vec![8.0; 3], vec![0.0; 5], [4.0, 0.0, 0.0].repeat(7)].concat();
     assert_eq!(sent_for_errors(8.0, &errors), [(4, "server_errors"), (10, "recovered")]);
 }
+
+/// A cluster whose base droplet has a firewall with this many tags, none of which clones have.
+fn with_firewall(droplets: usize, clone_age: Duration, tags: usize) -> ClusterState {
+    let mut state = cluster(Fixture::new(droplets));
+    let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+    for member in &mut observation.members {
+        member.droplet.created_at = observation.at - clone_age;
+    }
+    observation.account_firewalls = vec![crate::model::cluster::Firewall {
+        id: "fw-1".to_owned(),
+        name: "wall".to_owned(),
+        droplets: observation.base.into_iter().collect(),
+        tags: (0..tags).map(|number| format!("tag{number}")).collect(),
+        rule_tags: Vec::new(),
+    }];
+    state
+}
+
+#[test]
+fn open_clones_are_reported_until_their_firewall_is_repaired() {
+    let state = |minute| match minute {
+        ..10 => with_firewall(3, DAY, 0),
+        10..30 => with_firewall(1, DAY, 0),
+        _ => cluster(Fixture::new(3)),
+    };
+    assert_eq!(sent(state), [(0, "clones_unprotected"), (34, "recovered")]);
+    assert_eq!(sent(|_| with_firewall(1, DAY, 5)), [(0, "clones_unprotected")]);
+}
+
+#[test]
+fn a_firewall_that_an_addition_extends_is_not_reported() {
+    assert_eq!(sent(|_| with_firewall(1, DAY, 4)), []);
+    // The firewalls were read before the addition.
+    assert_eq!(sent(|_| with_firewall(2, Duration::from_secs(30), 0)), []);
+}

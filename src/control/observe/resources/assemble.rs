@@ -111,12 +111,10 @@ fn find_unknown_tag(members: &[Member]) -> Option<Problem> {
 fn add_resolved(observation: &mut Observation, resolved: Resolved) {
     observation.load_balancer = resolved.load_balancer;
     if let Some(base) = observation.base_member() {
-        observation.firewalls = resolved
-            .firewalls
-            .into_iter()
-            .filter(|firewall| firewall.covers(&base.droplet))
-            .collect();
+        let of_base = resolved.firewalls.iter().filter(|firewall| firewall.covers(&base.droplet));
+        observation.firewalls = of_base.cloned().collect();
     }
+    observation.account_firewalls = resolved.firewalls;
 
     observation.snapshot = resolved.snapshot;
     observation.snapshots = resolved.snapshots;

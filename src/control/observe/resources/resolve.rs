@@ -10,8 +10,8 @@ use jiff::Timestamp;
 
 use crate::io::cloud::{Account, Cloud, CloudError, CloudErrorKind, DynCloud};
 use crate::model::cluster::{
-    ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Observation, Problem, Release,
-    Size, elapsed,
+    ClusterSpec, Firewall, FirewallExtension, Image, LoadBalancer, LoadBalancerId, Observation,
+    Problem, Release, Size, elapsed,
 };
 use crate::util::suggest::nearest;
 
@@ -47,6 +47,8 @@ pub struct NameCache {
     sizes: Option<Cached<Vec<Size>>>,
     account: Option<Cached<Option<Account>>>,
     firewalls: Option<Cached<Vec<Firewall>>>,
+    /// Whether the last observation had firewalls that protect the base droplet, but no clone.
+    pub are_clones_open: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -110,6 +112,12 @@ impl NameCache {
         self.account = self.account.take().map(Cached::expired);
     }
 
+    fn are_firewalls_due(&self, now: Timestamp) -> bool {
+        let interval =
+            if self.are_clones_open { FirewallExtension::RECHECK_INTERVAL } else { CACHE_DURATION };
+        self.firewalls_read_at().is_none_or(|read_at| elapsed(read_at, now) >= interval)
+    }
+
     pub fn firewalls_read_at(&self) -> Option<Timestamp> {
         self.firewalls.as_ref().map(|cached| cached.at)
     }
@@ -127,7 +135,7 @@ impl NameCache {
         let needs_images = is_stale(self.images.as_ref(), now) || self.lacks_snapshot(spec);
         let needs_account = is_stale(self.account.as_ref(), now);
         let needs_sizes = self.uses_sizes(spec) && is_stale(self.sizes.as_ref(), now);
-        let needs_firewalls = is_stale(self.firewalls.as_ref(), now);
+        let needs_firewalls = self.are_firewalls_due(now);
 
         let (balancer, images, account, sizes, firewalls) = future::join5(
             find_load_balancer(cloud, self.load_balancer.as_ref(), &spec.load_balancer),

@@ -72,6 +72,9 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     plan.warnings.extend(deployment.warn_of_earlier_rollback(observation));
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
+    if needs_droplets(&rollout) {
+        plan.warnings.extend(observation.firewall_extension(spec).map(|it| it.announce()));
+    }
 
     if deployment.lacks_snapshot() {
         let name = &deployment.snapshot;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use futures::future;
 
 use super::down::removal_requests;
-use super::up::{Addition, addition_requests, droplet_from, unused_names};
+use super::up::{Addition, addition_requests, droplet_from, firewall_requests, unused_names};
 use crate::control::observe::has_sticky_sessions;
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
@@ -70,7 +70,8 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
             let additions =
                 clones.iter().flat_map(|clone| addition_requests(&clone.droplet, intake, spec));
 
-            plan.requests = with_lock(removals.chain(additions));
+            let firewalls = firewall_requests(observation, spec);
+            plan.requests = with_lock(removals.chain(firewalls).chain(additions));
             plan.droplets = PlannedDroplets::New {
                 region: clones[0].droplet.region.clone(),
                 names: clones.into_iter().map(|clone| clone.droplet.name).collect(),

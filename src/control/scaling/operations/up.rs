@@ -44,6 +44,7 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     warnings.extend(setup_warnings(example, intake, context));
 
     let mut requests = Vec::from(ApiRequest::add_tag("<marker>", "<base>"));
+    requests.extend(firewall_requests(observation, spec));
     for clone in &clones {
         requests.extend(addition_requests(clone, intake, spec));
     }
@@ -133,7 +134,12 @@ fn setup_warnings(
         warnings.push(text.to_owned());
     }
 
-    warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
+    match context.observation.firewall_extension(context.spec) {
+        Some(extension) => warnings.push(extension.announce()),
+        None => {
+            warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()))
+        }
+    }
     warnings.extend(Notice::untried_snapshot(context.observation).map(|found| found.text()));
     if !context.spec.clone.monitoring {
         let text = "clones get no metrics agent, so their load and memory will be unknown";
@@ -200,10 +206,7 @@ pub fn droplet_from(
         return Err(Refusal::SnapshotElsewhere { snapshot: snapshot.name.clone(), region });
     }
 
-    let is_private = match spec.clone.public_networking {
-        Some(is_public) => !is_public,
-        None => base.is_private(),
-    };
+    let is_private = !spec.has_public_clones(base);
     let vpc = match &spec.clone.vpc {
         Some(vpc) => Some(vpc.clone()),
         None if region == base.region => base.vpc.clone(),
@@ -248,6 +251,11 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
         tags.retain(|other| other != tag);
     }
     tags
+}
+
+/// The requests that precede the first clone if no firewall would protect it.
+pub(super) fn firewall_requests(observation: &Observation, spec: &ClusterSpec) -> Vec<ApiRequest> {
+    observation.firewall_extension(spec).map(|extension| extension.requests()).unwrap_or_default()
 }
 
 /// The requests that add a clone.
@@ -379,9 +387,11 @@ impl Run {
                 return work.end(Err(refusal.into()));
             }
 
+            let remark = Box::pin(self.protect_clones(&work, observation)).await;
             let Addition { droplet, operation } = addition;
             let add = join::add(&work, droplet, other_sizes, &operation, may_lack_cluster_tag);
-            work.end(batch::holding(&work, place, Box::pin(add)).await)
+            let result = batch::holding(&work, place, Box::pin(add)).await;
+            work.end(result.map(|done| done.and(remark)))
         });
         future::join_all(tasks).await
     }

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{Mutex as AsyncMutex, oneshot};
+use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::lease::{Lease, RETRY_AFTER, host_name};
@@ -118,6 +118,9 @@ pub struct Run {
     /// The cooldown tag that the operation has written.
     pub marker: OnceLock<Marker>,
     pub record_tag: OnceLock<String>,
+    /// Set once the operation has tried to extend the firewalls to clones. It holds the remark
+    /// about a failure.
+    pub firewall_remark: OnceCell<Option<String>>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,
     /// Set if a release has made progress, or has lost a droplet.

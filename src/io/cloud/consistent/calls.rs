@@ -264,6 +264,14 @@ impl Cloud for ConsistentCloud {
         self.cloud.firewalls().await
     }
 
+    async fn add_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        self.cloud.add_firewall_tag(firewall, tag).await
+    }
+
+    async fn remove_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        self.cloud.remove_firewall_tag(firewall, tag).await
+    }
+
     async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
         self.cloud.assign_to_project(project, id).await
     }

@@ -483,6 +483,14 @@ impl Cloud for Client {
         .await
     }
 
+    async fn add_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        self.connection.execute(&ApiRequest::add_firewall_tag(firewall, tag)).await
+    }
+
+    async fn remove_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()> {
+        self.connection.execute(&ApiRequest::remove_firewall_tag(firewall, tag)).await
+    }
+
     async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
         self.connection.execute(&ApiRequest::assign_to_project(project, id)).await
     }

@@ -17,6 +17,18 @@ pub struct Firewall {
 }
 
 impl Firewall {
+    /// How many tags DigitalOcean lets a firewall select droplets by.
+    pub(crate) const MAX_TAGS: usize = 5;
+
+    /// Returns true if it protects the droplets with this tag.
+    pub(crate) fn selects(&self, tag: &str) -> bool {
+        self.tags.iter().any(|selected| selected.eq_ignore_ascii_case(tag))
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.tags.len() >= Self::MAX_TAGS
+    }
+
     pub fn covers(&self, droplet: &Droplet) -> bool {
         self.droplets.contains(&droplet.id) || self.tags.iter().any(|tag| droplet.has_tag(tag))
     }
@@ -28,6 +40,6 @@ impl Firewall {
         let ownership = spec.ownership_tag();
         let configured = spec.clone.extra_tags.iter().chain([&spec.tag]);
         let mut kept = configured.filter(|tag| !is_lost(tag)).chain([&ownership]);
-        kept.any(|tag| self.tags.iter().any(|covered| covered.eq_ignore_ascii_case(tag)))
+        kept.any(|tag| self.selects(tag))
     }
 }

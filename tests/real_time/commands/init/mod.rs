@@ -1,5 +1,6 @@
 //! `dropscale init` with the simulated API.
 
+mod firewalls;
 mod https;
 mod ssh_key;
 mod ssh_user;
@@ -390,17 +391,6 @@ fn a_token_that_may_not_read_autoscale_pools_is_enough() {
     let (api, home) = (account(&format!("{PLAIN}\n{forbidden}")), Home::new());
     let (code, document, err) = home.run(&api, &["init", "--yes"]);
     assert_eq!((code, &document["base_droplet"]), (0, &json!("web-1")), "{err}");
-}
-
-#[test]
-fn a_firewall_that_does_not_protect_clones_is_named_with_the_command_that_solves_it() {
-    for (firewall, is_gap) in [("", true), (", tag = \"other\"", false)] {
-        let settings = format!("{PLAIN}\nfirewall = {{ name = \"fw\"{firewall} }}");
-        let (api, home) = (account(&settings), Home::new());
-        let (code, _, err) = home.run(&api, &["init", "--yes"]);
-        assert_eq!((code, err.contains("the firewall \"fw\"")), (0, is_gap), "{err}");
-        assert_eq!(err.contains("doctl compute firewall add-tags"), is_gap, "{err}");
-    }
 }
 
 #[test]

@@ -464,7 +464,10 @@ async fn check_account(
         let clones = CloneIdentity::of_cluster(base, observation, spec);
         let observed_firewalls: Vec<&str> =
             observation.firewalls.iter().map(|firewall| firewall.id.as_str()).collect();
-        let access = check_access(client, base, &clones, &observed_firewalls).await;
+        let mut access = check_access(client, base, &clones, &observed_firewalls).await;
+        if spec.has_public_clones(base) && !session.config.read_only {
+            access.require_firewall_scope();
+        }
         found.extend(access.findings());
         unchecked.extend(access.unchecked());
         if !base.has_volumes {

@@ -6,6 +6,7 @@ mod args;
 mod configured;
 mod existing_balancer;
 mod file;
+mod firewalls;
 mod global_balancer;
 mod https;
 mod questions;
@@ -52,7 +53,9 @@ use crate::control::setup::{
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window};
 use crate::io::ssh::Ssh;
-use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Timing};
+use crate::model::cluster::{
+    Droplet, DropletSeries, DropletStatus, FirewallExtension, Image, LoadBalancer, Timing,
+};
 use crate::model::policy::Refusal;
 use crate::util::message::Message;
 
@@ -79,6 +82,8 @@ impl From<ProposalError> for Failure {
 struct SetupPlan {
     proposal: Proposal,
     https: Https,
+    /// The firewalls that get the ownership tag.
+    firewalls: Option<FirewallExtension>,
     survey: Survey,
     clone_key: CloneKey,
     user_change: Option<UserChange>,
@@ -115,7 +120,8 @@ impl SetupPlan {
     }
 
     fn requests(&self) -> Vec<ApiRequest> {
-        let mut requests = Vec::new();
+        let mut requests =
+            self.firewalls.as_ref().map(FirewallExtension::requests).unwrap_or_default();
         let certificate_id = match self.new_certificate() {
             Some(Wanted::Found(certificate)) => Some(certificate.id.as_str()),
             Some(Wanted::Missing(new)) => {
@@ -207,18 +213,22 @@ pub async fn run(
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
     init.warn_of_old_snapshot(&proposal, &inventory);
-    let mut survey = Box::pin(init.survey(&proposal, &https)).await?;
+    let firewalls = init.choose_firewalls(&proposal).await?;
+    let mut survey = Box::pin(init.survey(&proposal, &https, firewalls.as_ref())).await?;
 
     let (cluster, clone_key) = init.choose_settings(&proposal, &inventory).await?;
     survey.estimate_connections(cluster.max);
     super::survey::print_notes(&survey, console);
 
-    let plan = init.plan(proposal, https, survey, clone_key, &cluster).await?;
+    let plan = init.plan(proposal, https, firewalls, survey, clone_key, &cluster).await?;
     if global.dry_run {
         return plan.show_requests(console);
     }
 
     init.approve(&plan).await?;
+    if let Some(extension) = &plan.firewalls {
+        init.extend_firewalls(extension).await?;
+    }
     let built = init.build(&plan).await.map_err(|failure| {
         let message = failure.message.map(|message| init.with_unsaved_flags(&message));
         Failure { exit: failure.exit, message }
@@ -367,6 +377,7 @@ impl<'a> Init<'a> {
         &self,
         proposal: Proposal,
         https: Https,
+        firewalls: Option<FirewallExtension>,
         survey: Survey,
         clone_key: CloneKey,
         cluster: &NewCluster,
@@ -381,6 +392,7 @@ impl<'a> Init<'a> {
             user_change: self.user_change.clone(),
             proposal,
             https,
+            firewalls,
             survey,
             clone_key,
         })

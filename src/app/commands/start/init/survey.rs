@@ -12,15 +12,19 @@ use crate::control::doctor::{
 };
 use crate::control::setup::{Proposal, Wanted};
 use crate::io::cloud::NewLoadBalancer;
-use crate::model::cluster::{HealthCheck, LoadBalancer, Membership, ownership_tag};
+use crate::model::cluster::{
+    FirewallExtension, HealthCheck, LoadBalancer, Membership, ownership_tag,
+};
 use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, SurveyReport, Topic};
 
 impl Init<'_> {
-    /// Surveys the base droplet and shows the result. Only a person can stop because of it.
+    /// Surveys the base droplet and shows the result. `firewalls` are those that the plan extends
+    /// to clones.
     pub(super) async fn survey(
         &self,
         proposal: &Proposal,
         https: &Https,
+        firewalls: Option<&FirewallExtension>,
     ) -> Result<Survey, Failure> {
         let base = &proposal.base;
         let mut survey = if self.may_log_in(&base.name)? {
@@ -43,7 +47,7 @@ impl Init<'_> {
             let reason = format!("clones come from {}, which may differ", snapshot.name);
             survey.report.add_gap(Topic::Snapshot, &reason, "Take a new one with --snapshot NAME");
         }
-        self.check_account(proposal, &mut survey.report).await;
+        self.check_account(proposal, firewalls, &mut survey.report).await;
 
         let flags = ClusterFlags::as_given(self.global);
         survey.report.complete_remedies(|remedy| flags.complete(remedy));
@@ -107,9 +111,16 @@ impl Init<'_> {
     }
 
     /// Reports firewalls and databases that admit the base droplet, but would refuse its clones.
-    async fn check_account(&self, proposal: &Proposal, report: &mut SurveyReport) {
+    async fn check_account(
+        &self,
+        proposal: &Proposal,
+        extension: Option<&FirewallExtension>,
+        report: &mut SurveyReport,
+    ) {
+        let extended = extension.iter().flat_map(|extension| &extension.firewalls);
+        let extended: Vec<&str> = extended.map(|firewall| firewall.id.as_str()).collect();
         let access =
-            check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;
+            check_access(&self.client, &proposal.base, &clone_identity(proposal), &extended).await;
         if let Some(unchecked) = &access.unchecked_addresses {
             add_unchecked(Topic::Firewalls, unchecked, report);
         }
@@ -186,7 +197,7 @@ fn selected_tag(balancer: &Wanted<LoadBalancer, NewLoadBalancer>) -> Option<Stri
     }
 }
 
-fn clone_identity(proposal: &Proposal) -> CloneIdentity {
+pub(super) fn clone_identity(proposal: &Proposal) -> CloneIdentity {
     let balancer_tag =
         if proposal.needs_load_balancer { selected_tag(&proposal.load_balancer) } else { None };
     CloneIdentity {

@@ -72,7 +72,7 @@ impl SetupPlan {
     fn describe_setup(&self) -> PlanText {
         let cluster = &self.proposal.name;
         let mut text = PlanText::from(format!("To set up the cluster {cluster}, dropscale will:"));
-        if let Some(step) = self.certificate_step() {
+        for step in self.firewall_step().into_iter().chain(self.certificate_step()) {
             text.push(format!("  - {step}"));
         }
         for step in self.steps() {
@@ -101,6 +101,15 @@ impl SetupPlan {
         let Some(price) = self.proposal.base.size.price else { return format!("{range}.") };
         let at_maximum = price.monthly * self.max as f64;
         format!("{range}, for ${:.2} to ${at_maximum:.2} a month.", price.monthly)
+    }
+
+    fn firewall_step(&self) -> Option<String> {
+        let extension = self.firewalls.as_ref()?;
+        let tag = &extension.ownership_tag;
+        Some(format!(
+            "Add the tag {tag} to {}, so that clones are protected, too",
+            extension.names()
+        ))
     }
 
     fn certificate_step(&self) -> Option<String> {
@@ -275,7 +284,8 @@ impl SetupPlan {
         flags: &ClusterFlags,
         console: Console,
     ) -> Result<Exit, Failure> {
-        let mut done = Vec::from_iter(self.certificate_step());
+        let mut done = Vec::from_iter(self.firewall_step());
+        done.extend(self.certificate_step());
         done.extend(self.steps().iter().map(SetupStep::describe));
         let next = self.next_steps(cluster, built, flags);
         let is_ready = built.is_healthy

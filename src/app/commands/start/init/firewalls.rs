@@ -1,0 +1,68 @@
+//! Makes sure that the firewalls of a public base droplet will protect its clones, too.
+
+use super::Init;
+use super::survey::clone_identity;
+use crate::app::program::console::safe;
+use crate::app::program::exit::{Exit, Failure};
+use crate::control::doctor::{CloneIdentity, MissingScopes};
+use crate::control::setup::{Proposal, SetupError};
+use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::model::cluster::FirewallExtension;
+
+impl Init<'_> {
+    /// Returns the firewalls that need the ownership tag. Fails if they cannot be read, because
+    /// clones could then be open without anyone knowing.
+    pub(super) async fn choose_firewalls(
+        &self,
+        proposal: &Proposal,
+    ) -> Result<Option<FirewallExtension>, Failure> {
+        // The survey still reports the firewalls to someone who only wants to watch the cluster.
+        if proposal.base.is_private() || self.existing.read_only {
+            return Ok(None);
+        }
+
+        let all = match self.client.firewalls().await {
+            Ok(all) => all,
+            Err(error) => {
+                let failure = match error.kind {
+                    CloudErrorKind::MissingScope { scope } => missing_scope(scope, proposal),
+                    _ => SetupError::from(error).into(),
+                };
+                if !self.global.dry_run {
+                    return Err(failure);
+                }
+                let reason = failure.message.unwrap_or_default();
+                self.warn(&format!("without --dry-run, this would stop: {reason}"));
+                return Ok(None);
+            }
+        };
+
+        let CloneIdentity { mut tags, ownership_tag, balancer_tag, .. } = clone_identity(proposal);
+        tags.extend(balancer_tag);
+        Ok(FirewallExtension::find(&all, &proposal.base, ownership_tag, &tags))
+    }
+
+    /// Adds the ownership tag to the firewalls. That comes first, so a failure costs nothing.
+    pub(super) async fn extend_firewalls(
+        &self,
+        extension: &FirewallExtension,
+    ) -> Result<(), Failure> {
+        let text =
+            safe(&format!("Extending {} to clones …", extension.names()), self.console.style);
+        let _extending = self.console.working_on(&text, None);
+        let Err(error) = extension.apply(&self.cloud).await else { return Ok(()) };
+
+        let exit = if error.cause.is_unauthorized() { Exit::Unauthorized } else { Exit::Failed };
+        let text = format!("{}. Then run `dropscale init` again", error.explain());
+        Err(Failure::new(exit, self.with_unsaved_flags(&text)))
+    }
+}
+
+fn missing_scope(scope: &'static str, proposal: &Proposal) -> Failure {
+    let diagnosis = MissingScopes(vec![scope]).explain();
+    let text = format!(
+        "{}, so a firewall of {} could leave its clones open unnoticed. {}",
+        diagnosis.problem, proposal.base.name, diagnosis.solution
+    );
+    Failure::new(Exit::Unauthorized, text)
+}
