@@ -3,6 +3,7 @@
 //! results for people.
 
 pub(crate) mod command_line;
+mod consent;
 mod debug;
 mod find;
 mod operator;
@@ -24,6 +25,7 @@ pub use command_line::command as command_line;
 pub use command_line::help::{EXAMPLES, EXIT_CODES};
 pub use command_line::{Cli, CliCommand, accept_yes};
 pub use debug::logs::LogsArgs;
+pub use debug::replace::ReplaceArgs;
 pub use debug::run::RunArgs;
 pub use debug::ssh::SshArgs;
 pub use debug::unlock::UnlockArgs;
@@ -48,6 +50,7 @@ pub use without_cluster::completions::complete;
 pub use without_cluster::simulate::SimulateArgs;
 
 use self::command_line::habits;
+use self::consent::Consent;
 use self::debug::{detach, logs, reboot, replace, run, ssh, unlock};
 use self::release::{deploy, hosts};
 use self::scaling::{auto, backtest, limits, pause, scale};
@@ -173,9 +176,9 @@ impl Invocation<'_> {
     fn dispatch(self, command: &CliCommand) -> Result<Exit, Failure> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
-        let operate = |kind, name, yes| {
+        let operate = |kind, name, consent| {
             self.change_slowly(async |session| {
-                Box::pin(scale::run(kind, name, yes, session, console)).await
+                Box::pin(scale::run(kind, name, consent, session, console)).await
             })
         };
 
@@ -191,15 +194,17 @@ impl Invocation<'_> {
             C::Top(args) => {
                 self.watch(args.target(), async |subject| top::run(args, subject, console).await)
             }
-            C::Up(args) => operate(Kind::Up, None, args.yes),
-            C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.yes),
+            C::Up(args) => operate(Kind::Up, None, Consent::of_yes(args.yes)),
+            C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.consent()),
             C::Detach(args) => self
                 .change_slowly(async |session| Box::pin(detach::run(args, session, console)).await),
             C::Attach(args) if args.all => self.change_slowly(async |session| {
                 Box::pin(scale::attach_all(args.yes, session, console)).await
             }),
-            C::Attach(args) => operate(Kind::Attach, args.name.as_deref(), args.yes),
-            C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), args.yes),
+            C::Attach(args) => {
+                operate(Kind::Attach, args.name.as_deref(), Consent::of_yes(args.yes))
+            }
+            C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), Consent::of_yes(args.yes)),
             C::Reboot(args) => {
                 self.change_slowly(async |session| reboot::run(args, session, console).await)
             }

@@ -24,6 +24,10 @@ pub(crate) enum WarningKind {
     EarlierFailure,
     /// A limit makes a replacement remove the old clone before it adds the new one.
     NoRoomFirst,
+    /// A queue worker is removed although nothing tells whether it has jobs.
+    NoDrain,
+    /// A removal takes the last clones that run the version in use.
+    LastOfVersion,
     /// A warning that is identified by its whole claim. Use it only if the claim has no figures
     /// that change, or if its change never waits.
     Fixed,

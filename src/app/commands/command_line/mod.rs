@@ -11,8 +11,8 @@ use super::release::hosts;
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, CostArgs, DemoArgs, DeployArgs, DoctorArgs,
     DownArgs, DropletArgs, Global, HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs,
-    PauseArgs, RollbackArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs, TopArgs,
-    UnlockArgs, UpArgs,
+    PauseArgs, ReplaceArgs, RollbackArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs,
+    TopArgs, UnlockArgs, UpArgs,
 };
 
 /// Adds a hidden `--yes` to commands that never ask, because scripts pass it to them anyway.
@@ -115,7 +115,7 @@ pub enum CliCommand {
     #[command(mut_args = RollbackArgs::hide_unused)]
     Rollback(RollbackArgs),
     /// Add a new clone, and then remove the named one
-    Replace(DropletArgs),
+    Replace(ReplaceArgs),
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `detach`: takes a droplet out of the load balancer. If the cluster needs that droplet, a clone
 //! can take its place first.
 
+use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::{self, CONFIRMED, DropletArgs, is_done, outcome};
@@ -58,7 +59,8 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
             return Err(refuse(&shortage, addition.err(), &counted));
         }
     }
-    scale::scale(&change, args.yes, &evaluation, controller, session, console).await
+    scale::scale(&change, Consent::of_yes(args.yes), &evaluation, controller, session, console)
+        .await
 }
 
 /// Plans a change. An addition that a limit would cut short is refused.

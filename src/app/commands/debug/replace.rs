@@ -1,11 +1,13 @@
 //! `replace`: adds a clone, and then removes the named one. A clone that is out of service may be
 //! removed without a substitute.
 
+use clap::Args;
 use serde_json::json;
 
+use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
-use crate::app::commands::scaling::scale::{self, CONFIRMED, DropletArgs, Preview};
+use crate::app::commands::scaling::scale::{self, CONFIRMED, Preview};
 use crate::app::commands::steps;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -17,7 +19,20 @@ use crate::control::worker::{Driver, Evaluation, Replacement};
 use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
 use crate::util::advice;
 
-pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+#[derive(Debug, Clone, Args)]
+pub struct ReplaceArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID")]
+    pub name: String,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
+    #[arg(long)]
+    pub interrupt_jobs: bool,
+}
+
+pub async fn run(args: &ReplaceArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     scale::read_for_warnings(&mut controller);
     let evaluation = controller.evaluate().await?;
@@ -43,6 +58,8 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
     if plan.ends_protection {
         console.confirm(&format!("{} Delete it?", plan.describe_protection()))?;
     }
+    let consent = Consent { yes: args.yes, interrupts_jobs: args.interrupt_jobs };
+    consent.confirm_jobs_of(&plan.removal, console)?;
 
     let mut operator = Operator::new(controller, session, console)?;
     let mut replacement = Replacement::new(droplet, plan.removes_first());

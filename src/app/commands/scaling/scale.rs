@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::Value;
 
 use super::arrival;
+use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::{steps, text};
@@ -42,6 +43,15 @@ pub struct DownArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
     pub yes: bool,
+    /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
+    #[arg(long)]
+    pub interrupt_jobs: bool,
+}
+
+impl DownArgs {
+    pub(crate) fn consent(&self) -> Consent {
+        Consent { yes: self.yes, interrupts_jobs: self.interrupt_jobs }
+    }
 }
 
 #[derive(Debug, Clone, Args)]
@@ -75,6 +85,9 @@ pub struct ScaleArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
     pub yes: bool,
+    /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
+    #[arg(long)]
+    pub interrupt_jobs: bool,
 }
 
 /// A number of droplets, or a change of it.
@@ -157,7 +170,7 @@ pub struct Preview {
 pub async fn run(
     kind: Kind,
     name: Option<&str>,
-    yes: bool,
+    consent: Consent,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -174,7 +187,7 @@ pub async fn run(
     let Some(change) = Change::of_key(kind, droplet) else {
         return Err(Failure::new(Exit::Usage, "name a droplet"));
     };
-    scale(&change, yes, &evaluation, controller, session, console).await
+    scale(&change, consent, &evaluation, controller, session, console).await
 }
 
 fn find_droplet(kind: Kind, name: &str, observation: &Observation) -> Result<DropletId, Failure> {
@@ -204,7 +217,7 @@ pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Resul
     if let Err(refusal @ Refusal::NothingToAttach) = plan {
         return super::pause::report(&refusal.to_string(), console);
     }
-    scale(&change, yes, &evaluation, controller, session, console).await
+    scale(&change, Consent::of_yes(yes), &evaluation, controller, session, console).await
 }
 
 /// Adds or removes clones until this many droplets serve.
@@ -220,21 +233,22 @@ pub async fn set_count(
     let evaluation = controller.evaluate().await?;
     check_limits(args.droplets, &evaluation, session)?;
 
+    let consent = Consent { yes: args.yes, interrupts_jobs: args.interrupt_jobs };
     let change = match args.droplets {
         DropletCount::More(count) => Change::Up(count),
         DropletCount::Fewer(count) => Change::Down(Selection::Count(count)),
         DropletCount::Exactly(wanted) => {
-            return scale_to(wanted, args.yes, evaluation, controller, session, console).await;
+            return scale_to(wanted, consent, evaluation, controller, session, console).await;
         }
     };
-    scale(&change, args.yes, &evaluation, controller, session, console).await
+    scale(&change, consent, &evaluation, controller, session, console).await
 }
 
 /// Makes the change after which this many droplets serve. It never ends with another number than
 /// the confirmed one, even if others scale meanwhile.
 async fn scale_to(
     wanted: usize,
-    yes: bool,
+    consent: Consent,
     mut evaluation: Evaluation,
     mut controller: ClusterController,
     session: &Session,
@@ -245,11 +259,11 @@ async fn scale_to(
         let size = evaluation.observation.count_planned();
         let change = change_to_count(&evaluation.observation, session.spec(), wanted);
         // The question before a wait covers substitutes, but no removal of other clones.
-        if waits > 0 && !yes && matches!(change, Some(Change::Down(_))) {
+        if waits > 0 && !consent.yes && matches!(change, Some(Change::Down(_))) {
             let text = format!("the cluster has {size} droplets by now. Ask for the number again");
             return Err(Failure::new(Exit::Refused, text));
         }
-        let yes = yes || waits > 0;
+        let yes = consent.yes || waits > 0;
 
         let awaited = arrival::needed_clones(wanted, &evaluation.observation);
         // An addition only waits for clones whose outcome is known already.
@@ -279,6 +293,7 @@ async fn scale_to(
         let Some(plan) = ask_for(Wish::Count, &change, yes, &evaluation, session, console)? else {
             return Ok(Exit::Done);
         };
+        confirm_losses(&change, &plan, consent, console)?;
 
         // The cluster may have changed while the question was open.
         if !yes {
@@ -356,7 +371,7 @@ async fn keep_count(
 /// Shows what a change would do, asks for confirmation, and makes it.
 pub(crate) async fn scale(
     change: &Change,
-    yes: bool,
+    consent: Consent,
     evaluation: &Evaluation,
     mut controller: ClusterController,
     session: &Session,
@@ -368,8 +383,24 @@ pub(crate) async fn scale(
     } else {
         evaluation.clone()
     };
-    let Some(plan) = ask(change, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
+    let Some(plan) = ask(change, consent.yes, evaluation, session, console)? else {
+        return Ok(Exit::Done);
+    };
+    confirm_losses(change, &plan, consent, console)?;
     execute(&plan, evaluation, controller, session, console).await
+}
+
+/// Confirms what a removal loses besides its clones.
+fn confirm_losses(
+    change: &Change,
+    plan: &Plan,
+    consent: Consent,
+    console: Console,
+) -> Result<(), Failure> {
+    if matches!(change, Change::Down(Selection::Count(_))) {
+        consent.check_unnamed_removal(plan)?;
+    }
+    consent.confirm_jobs_of(plan, console)
 }
 
 /// Shows what an operation would do, and asks for confirmation. Returns `None` in a dry run.

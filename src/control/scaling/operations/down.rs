@@ -128,7 +128,7 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
     }
     if spec.lacks_drain() && clones.iter().any(|clone| !clone.is_off()) {
         let text = "running jobs will be interrupted, because `clone.drain` is not set";
-        warnings.push(text.to_owned());
+        warnings.push(Warning::new(WarningKind::NoDrain, text));
     }
 
     let removes_all_current_clones = observation
@@ -138,7 +138,7 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
     if observation.kept_clone(spec).is_some() && removes_all_current_clones {
         let text =
             "no droplet will run the version in use, because the base droplet runs another one";
-        warnings.push(text.to_owned());
+        warnings.push(Warning::new(WarningKind::LastOfVersion, text));
     }
     warnings
 }

@@ -4,6 +4,7 @@ mod series;
 
 use clap::Args;
 
+use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::scaling::scale;
 use crate::app::program::console::Console;
@@ -58,16 +59,11 @@ impl RebootArgs {
         session: &Session,
         console: Console,
     ) -> Result<(), Failure> {
-        let Some(question) = change.question_about_jobs(session.spec()) else { return Ok(()) };
-        if self.interrupt_jobs {
+        if change.question_about_jobs(session.spec()).is_none() {
             return Ok(());
         }
-        if self.yes {
-            let text =
-                "the queue worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
-            return Err(Failure::new(Exit::Refused, text));
-        }
-        console.confirm(question)
+        Consent { yes: self.yes, interrupts_jobs: self.interrupt_jobs }
+            .confirm_jobs("reboot", console)
     }
 }
 

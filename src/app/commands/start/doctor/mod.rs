@@ -57,6 +57,9 @@ pub struct DoctorArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long, requires = "change")]
     pub yes: bool,
+    /// Rehearse with a queue worker without `clone.drain`, although it may have jobs when it is removed
+    #[arg(long, requires = "rehearse")]
+    interrupt_jobs: bool,
     /// Write to this file how the API behaves in your account, without names, addresses or IDs.
     /// Needs only a token
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "fix")]
@@ -80,7 +83,7 @@ pub(crate) fn metrics() -> Vec<Metric> {
 
 pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
-        return Box::pin(rehearse::run(args.yes, None, session, console)).await;
+        return Box::pin(rehearse::run(args, None, session, console)).await;
     }
 
     if args.notify {

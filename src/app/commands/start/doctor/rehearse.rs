@@ -11,6 +11,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use super::DoctorArgs;
+use crate::app::commands::consent::Consent;
 use crate::app::commands::operator::{CreatedClone, Operator};
 use crate::app::commands::scaling::scale::{CONFIRMED, Preview, is_done, outcome};
 use crate::app::commands::steps;
@@ -72,7 +74,7 @@ struct RehearsalReport {
 /// Shows the price, asks for confirmation, and rehearses. For a report on the API, it also measures
 /// how late reads are.
 pub async fn run(
-    yes: bool,
+    args: &DoctorArgs,
     api_report: Option<&mut ApiReport>,
     session: &Session,
     console: Console,
@@ -81,8 +83,12 @@ pub async fn run(
     let evaluation = controller.evaluate().await?;
     let evaluation = controller.count_other_droplets(&evaluation).await;
     let preview = preview(&evaluation, api_report.is_some(), session, console.style)?;
-    if !preview.confirm(yes, "Add it and remove it again?", Stream::Err, session, console)? {
+    if !preview.confirm(args.yes, "Add it and remove it again?", Stream::Err, session, console)? {
         return Ok(Exit::Done);
+    }
+    if session.spec().lacks_drain() {
+        let consent = Consent { yes: args.yes, interrupts_jobs: args.interrupt_jobs };
+        consent.confirm_jobs("remove", console)?;
     }
 
     let mut operator = Operator::new(controller, session, console)?;
@@ -152,6 +158,10 @@ fn preview(
     }
     if let Ok(intake) = observation.require_intake(spec) {
         plan.requests.extend(removal_requests("<clone>", intake));
+    }
+    if spec.lacks_drain() {
+        let text = "the clone takes real jobs, which its removal interrupts, because `clone.drain` is not set";
+        plan.warnings.push(text.to_owned());
     }
 
     let price = match observation.clone_price(spec) {

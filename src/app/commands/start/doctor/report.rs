@@ -42,7 +42,7 @@ pub async fn run(
     let session = Session::open(global, environment, console)?;
     // The report is written now, so that a wrong path costs no rehearsal.
     let mut report = read_and_save(&session.client, path, console).await?;
-    let exit = Box::pin(rehearse::run(args.yes, Some(&mut report), &session, console)).await;
+    let exit = Box::pin(rehearse::run(args, Some(&mut report), &session, console)).await;
     settle(&session.cloud, session.spec(), console).await;
     write(&report, path)?;
     console.note(&summary(&report, path, console.style));
