@@ -137,7 +137,7 @@ fn setup_warnings(
     match context.observation.firewall_extension(context.spec) {
         Some(extension) => warnings.push(extension.announce()),
         None => {
-            warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()))
+            warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
         }
     }
     warnings.extend(Notice::untried_snapshot(context.observation).map(|found| found.text()));
