@@ -108,7 +108,8 @@ async fn request_shutdown(removal: &Removal<'_>) -> Result<ShutdownRequest, Oper
     match clone.check_removable(work).await? {
         None => return Ok(ShutdownRequest::DropletGone),
         Some(droplet) if droplet.is_off() => return Ok(ShutdownRequest::Made),
-        Some(_) => {}
+        // A queue worker that was restarted refuses the first request, and may have jobs by now.
+        Some(droplet) => Form::of(&work.run.spec).require_idle(work, clone, &droplet).await?,
     }
     work.check_lock().await?;
     if let Err(error) = work.run.cloud.shut_down(clone.id).await
