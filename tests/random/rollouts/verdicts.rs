@@ -244,7 +244,7 @@ fn old_droplets_stay_while_the_workers_are_full() {
     shift.troubles = vec![Kind::Workers(Workers::full_at(0.4)).settings()];
     shift.surge = Some(Surge { successors: 2, cpu_percent: 50.0, minutes: 30 });
     let outcome = passes(&Shift { full_at: 0.4, cpu_percent: 25.0, ..shift });
-    assert!(outcome.says("requests queue and fail. In "), "{outcome}");
+    assert!(outcome.says("Waiting for less load"), "{outcome}");
 
     let overloaded = outcome.ticks.iter().filter(|tick| tick.is_overloaded);
     assert_eq!(overloaded.map(|tick| tick.serving.len()).min(), Some(6), "{outcome}");

@@ -3,9 +3,9 @@
 //! canary, and have the size of its share of the traffic. In an overload, that size also tells new
 //! droplets that hang, in any batch.
 
-use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of, newly_failing};
 use super::overload::CanaryLoad;
+use super::{CHECKS, since_joining};
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed, last};
 use crate::model::release::Rollout;
 
@@ -65,12 +65,12 @@ impl Rollout<'_> {
     /// passes through that share.
     pub(super) fn hanging_droplets(
         &self,
-        responses: &[Responses],
+        trial: &Trial,
         baseline: &Baseline<'_>,
         load: &CanaryLoad<'_>,
     ) -> Option<ReleaseFailure> {
         let limits = &self.policy.release;
-        let whole_samples = last(responses.get(1..)?, CHECKS);
+        let whole_samples = last(since_joining(&trial.since, trial).get(1..)?, CHECKS);
         let sum = Responses::sum(whole_samples)?;
         let is_enough = whole_samples.len() >= CHECKS
             && sum.server_errors >= limits.min_requests.unwrap_or(1.0);

@@ -49,7 +49,7 @@ impl Rollout<'_> {
             return ResponseVerdict::Against(failure);
         }
         if !samples.overloaded.is_empty()
-            && let Some(failure) = self.hanging_droplets(responses, baseline, &load)
+            && let Some(failure) = self.hanging_droplets(trial, baseline, &load)
         {
             return ResponseVerdict::Against(failure);
         }

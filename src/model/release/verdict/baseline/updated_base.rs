@@ -3,7 +3,8 @@
 
 use jiff::Timestamp;
 
-use super::usual::{EarlierSamples, LEVEL_SAMPLES, usual_errors_below};
+use super::MATCH;
+use super::usual::{EarlierSamples, LEVEL_SAMPLES, chance, usual_errors_below};
 use crate::model::cluster::{Responses, last};
 use crate::model::release::Rollout;
 use crate::model::release::verdict::CHECKS;
@@ -14,6 +15,9 @@ const UPDATE_STEPS: u32 = 5;
 /// Errors have not fallen while they keep this part of their rise.
 const STILL_LEVEL: f64 = 0.75;
 
+/// By how many standard deviations of chance the samples of a steady share of errors can differ from it.
+const STEADY_DEVIATIONS: f64 = 3.0;
+
 impl EarlierSamples {
     /// Returns the samples before a recent rise in errors, if the canary confirms that its version has
     /// caused that rise on the base droplet.
@@ -22,7 +26,9 @@ impl EarlierSamples {
             served_snapshot_at(rollout)? - rollout.spec.timing.metrics_step * UPDATE_STEPS;
         let (before, since) = self.calm.split_at(self.start_of_rise(earliest)?);
         let began_before_release = since.first()?.at <= rollout.record.at;
-        if !began_before_release || !self.is_rise_confirmed(before, since)? {
+        // The first sample of either time may only have a part of its errors.
+        let is_steady = are_steady(since.get(1..)?) && are_steady(last(&self.now, CHECKS - 1));
+        if !began_before_release || !is_steady || !self.is_rise_confirmed(before, since)? {
             return None;
         }
 
@@ -63,6 +69,17 @@ impl EarlierSamples {
             if expected_growth > 1.0 { expected_growth.midpoint(1.0) } else { STILL_LEVEL };
         Some(rise >= peak / 2.0 && rise_with_canary >= rise * least_growth)
     }
+}
+
+/// Returns true if the same share fails in each sample, as with a broken version. The errors of an
+/// incident jump, and can then seem to follow the canary by chance.
+fn are_steady(samples: &[Responses]) -> bool {
+    let Some(sum) = Responses::sum(samples) else { return true };
+    let share = sum.error_share();
+    samples.iter().all(|sample| {
+        let tolerance = (STEADY_DEVIATIONS * chance(share, sample.all)).max(share * MATCH);
+        (sample.error_share() - share).abs() <= tolerance
+    })
 }
 
 /// Returns when the canary's snapshot was taken, if the base droplet serves the same version.
