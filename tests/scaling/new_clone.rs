@@ -1,7 +1,9 @@
 //! `replace` only gives up a sound clone once the responses have shown that the new one works.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use dropscale::control::worker::Replacement;
 use dropscale::simulator::{ApiError, LastingFault, World};
 use fastrand::Rng;
 use tokio::time::sleep;
@@ -10,7 +12,7 @@ use super::bench::Bench;
 use super::reboot::room::busy_cluster;
 use super::responses::{RESPONSES, ROSE, reason, site, site_with_stale_snapshot};
 use crate::release::driver::MINUTE;
-use crate::sample::sample;
+use crate::sample::{pairs, sample};
 
 fn has_old_clone(names: &[String]) -> bool {
     names.iter().any(|name| name == "web001")
@@ -129,5 +131,39 @@ async fn whatever_happens_to_a_dead_clone_the_sound_one_stays() {
         };
         let ((end, names), ()) = tokio::join!(bench.replace_first(), meanwhile);
         assert!(end.is_err() && has_old_clone(&names), "seed {seed}, {distraction:?}: {end:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn earlier_errors_of_all_droplets_hide_no_dead_clone_and_stop_no_sound_one() {
+    let incidents = [
+        "kind = 'database'\nfailing = 0.06\nwork = 1.0",
+        "kind = 'bursts'\nfailing = 0.02\nchance = 1.0",
+    ];
+    for (incident, (is_dead, minutes)) in
+        sample(5, pairs(incidents, pairs([true, false], [4, 9, 30])))
+    {
+        let bench = if is_dead { site_with_stale_snapshot().await } else { site().await };
+        bench.world.with(|world| world.add_trouble(toml::from_str(incident).unwrap()));
+        sleep(MINUTE * minutes).await;
+
+        let (end, names) = bench.replace_first().await;
+        assert_eq!(has_old_clone(&names), is_dead, "{incident} for {minutes}m: {end:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replacement_that_removes_first_still_fails_for_a_dead_clone() {
+    for is_dead in sample(2, [true, false]) {
+        let mut bench = if is_dead { site_with_stale_snapshot().await } else { site().await };
+        bench.configure().max = 4;
+        let clone = bench.look().await.droplet(bench.id_of("web001")).unwrap().clone();
+        let may_remove_first = true;
+        let mut replacement = Replacement::new(clone, may_remove_first);
+
+        let mut controller = bench.controller();
+        let end = Box::pin(controller.replace_clone(&mut replacement, Arc::new(|_| {}))).await;
+        assert!(end.is_err() == is_dead && replacement.is_removed(), "{end:?}");
+        assert_eq!(bench.names().len(), 3);
     }
 }

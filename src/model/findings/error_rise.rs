@@ -12,13 +12,18 @@ use crate::model::policy::evidence::diagnosis::{
 use crate::model::release::usual_errors_below;
 use crate::model::release::verdict::CHECKS;
 
-/// For how many samples the test of a new clone waits while its errors keep falling.
-const LONGEST_WARM_UP_SAMPLES: usize = 10;
+/// For how many samples the test of a new clone waits while its errors keep falling, or come and go.
+const LONGEST_TEST_SAMPLES: usize = 10;
+
+/// The errors of a new clone are still falling if a sample has at most this part of the previous one's.
+const STILL_FALLING: f64 = 0.85;
 
 /// Which explanations of a rise in errors let a command go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Excuses {
     None,
+    /// Only a clone that was already getting worse, and is about to be replaced.
+    OldClone,
     WarmUpOrRush,
     /// Also an overload that has grown, because the command only adds capacity, which is its cure.
     AlsoOverload,
@@ -55,38 +60,73 @@ pub(crate) enum ErrorRise {
 impl ResponseSamples<'_> {
     pub fn find_rise(&self) -> ErrorRise {
         let Some((newest, earlier)) = self.since.split_last() else { return ErrorRise::None };
-        let rise_in = |sample: &Responses| ErrorShares {
-            before: self.share_before(),
-            since: sample.error_share(),
-        };
-        if !self.has_risen(newest) {
-            // One good sample after a rise can be a droplet that was down for a moment.
-            if self.excuses == Excuses::None
-                && let Some(previous) = earlier.last()
-                && self.has_risen(previous)
-            {
-                return ErrorRise::Open(rise_in(previous));
-            }
-            return ErrorRise::None;
-        }
-        if self.is_excused(newest, earlier) {
-            return ErrorRise::None;
+        if matches!(self.excuses, Excuses::None | Excuses::OldClone) {
+            return self.test_new_clone(newest, earlier);
         }
 
-        let shares = rise_in(newest);
-        let may_warm_up = self.is_falling(newest, earlier) && self.judged < LONGEST_WARM_UP_SAMPLES;
+        let is_cure = self.excuses == Excuses::AlsoOverload
+            && self.were_requests_failing()
+            && self.has_grown(newest);
+        let is_excused = self.is_falling(newest, earlier) || self.is_rush(newest) || is_cure;
+        if !self.has_risen(newest) || is_excused {
+            return ErrorRise::None;
+        }
+        self.rise_in(newest)
+    }
+
+    fn test_new_clone(&self, newest: &Responses, earlier: &[Responses]) -> ErrorRise {
+        let is_bad = |sample: &Responses| self.has_risen(sample) && !self.may_be_old_clone(sample);
+        if !is_bad(newest) {
+            // One good sample after a rise can be a droplet that was down for a moment.
+            return match earlier.last() {
+                Some(previous) if is_bad(previous) => ErrorRise::Open(self.shares_of(previous)),
+                _ => ErrorRise::None,
+            };
+        }
+
+        let is_warming_up = earlier
+            .last()
+            .is_some_and(|previous| newest.error_share() < previous.error_share() * STILL_FALLING);
+        let has_paused = !last(self.since, CHECKS).iter().all(is_bad);
+        if (is_warming_up || has_paused) && self.judged < LONGEST_TEST_SAMPLES {
+            return ErrorRise::Open(self.shares_of(newest));
+        }
+        self.rise_in(newest)
+    }
+
+    /// Judges a newest sample whose errors have risen without an excuse.
+    fn rise_in(&self, newest: &Responses) -> ErrorRise {
+        let shares = self.shares_of(newest);
         // The first sample may only cover a moment with the droplet, so it is none of the checks.
-        if self.judged <= CHECKS || may_warm_up {
+        if self.judged <= CHECKS {
             return ErrorRise::Open(shares);
         }
         let errors: f64 = last(self.since, self.judged).iter().map(|it| it.server_errors).sum();
         if errors >= FEW_ERRORS { ErrorRise::Lasting(shares) } else { ErrorRise::None }
     }
 
+    fn shares_of(&self, sample: &Responses) -> ErrorShares {
+        ErrorShares { before: self.share_before(), since: sample.error_share() }
+    }
+
+    /// Returns true if the errors were climbing before the new clone joined, and are no more than one
+    /// droplet can cause.
+    fn may_be_old_clone(&self, sample: &Responses) -> bool {
+        let [first, second, third] = last(self.before, CHECKS) else { return false };
+        let climbs = |from: &Responses, to: &Responses| {
+            to.error_share() > from.error_share() + HARMLESS_ERROR_SHARE
+        };
+        let were_climbing = climbs(first, second)
+            && climbs(second, third)
+            && usual_errors_below(third, &self.before[..self.before.len() - 1]).is_some();
+        let one_droplet = CLEARLY_MORE / self.droplets.max(1) as f64;
+        self.excuses == Excuses::OldClone && were_climbing && sample.error_share() <= one_droplet
+    }
+
     /// Returns the errors of the newest sample if they have risen, whatever explains that.
     pub fn newest_rise(&self) -> Option<ErrorShares> {
         let newest = self.since.last().filter(|sample| self.has_risen(sample))?;
-        Some(ErrorShares { before: self.share_before(), since: newest.error_share() })
+        Some(self.shares_of(newest))
     }
 
     /// Returns true if requests were failing before, or if there are clearly more of them now.
@@ -100,23 +140,12 @@ impl ResponseSamples<'_> {
             && usual_errors_below(sample, self.before).is_some()
     }
 
-    pub fn were_requests_failing(&self) -> bool {
+    fn were_requests_failing(&self) -> bool {
         self.before.last().is_some_and(|sample| fails_more_than_on_good_days(sample, self.before))
     }
 
     fn share_before(&self) -> f64 {
         recent_peak(self.before, Responses::error_share)
-    }
-
-    fn is_excused(&self, newest: &Responses, earlier: &[Responses]) -> bool {
-        let is_warm_up_or_rush = self.is_falling(newest, earlier) || self.is_rush(newest);
-        match self.excuses {
-            Excuses::None => false,
-            Excuses::WarmUpOrRush => is_warm_up_or_rush,
-            Excuses::AlsoOverload => {
-                is_warm_up_or_rush || (self.were_requests_failing() && self.has_grown(newest))
-            }
-        }
     }
 
     /// Returns true if the errors have fallen by half a droplet's share, or by half of their rise. A
@@ -233,6 +262,25 @@ mod tests {
         assert_eq!(find(&CALM, &since, Excuses::None), ErrorRise::None);
     }
 
+    #[test]
+    fn errors_that_come_and_go_do_not_last_at_once() {
+        let since = [0.0, 0.03, 0.0, 0.03, 0.0, 0.0].map(|share| (4000.0, share));
+        assert!(matches!(find(&CALM, &since[..4], Excuses::None), ErrorRise::Open(_)));
+        assert_eq!(find(&CALM, &since, Excuses::None), ErrorRise::None);
+    }
+
+    #[test]
+    fn an_old_clone_only_excuses_its_own_share_of_errors_that_were_climbing() {
+        let after = |shares: [f64; 2]| [&CALM[..], &shares.map(|share| (4000.0, share))].concat();
+        let (climbing, steady, blip) = (after([0.04, 0.08]), after([0.06; 2]), after([0.0, 0.04]));
+        assert_eq!(find(&climbing, &[BROKEN; 4], Excuses::OldClone), ErrorRise::None);
+        assert_ne!(find(&climbing, &[(4000.0, 0.35); 4], Excuses::OldClone), ErrorRise::None);
+        assert_ne!(find(&climbing, &[BROKEN; 4], Excuses::None), ErrorRise::None);
+        for before in [steady, blip] {
+            assert_ne!(find(&before, &[BROKEN; 4], Excuses::OldClone), ErrorRise::None);
+        }
+    }
+
     proptest! {
         #[test]
         fn a_new_clone_never_passes_while_one_of_the_last_two_samples_has_risen(
@@ -247,7 +295,7 @@ mod tests {
 
         #[test]
         fn the_wait_for_a_new_clone_ends_unless_its_newest_sample_is_good(
-            since in prop::collection::vec((2000.0..9000.0, 0.02..1.0), LONGEST_WARM_UP_SAMPLES),
+            since in prop::collection::vec((2000.0..9000.0, 0.02..1.0), LONGEST_TEST_SAMPLES),
         ) {
             let has_ended = matches!(find(&CALM, &since, Excuses::None), ErrorRise::Lasting(_));
             prop_assert!(has_ended);

@@ -3,7 +3,7 @@
 
 use tokio::time::timeout;
 
-use crate::control::scaling::response_watch::{Occasion, Reading, ResponseWatch};
+use crate::control::scaling::response_watch::{Occasion, Reading, ResponseWatch, ServerErrors};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, lock};
 use crate::control::scaling::{Origin, Phase};
@@ -66,7 +66,13 @@ async fn wait_for_result(
         return Err(OperationError::failed(FailureClass::Health, text));
     }
     match watch.describe_departure(&*current?) {
-        Some(text) => Err(OperationError::failed(FailureClass::Changed, text)),
+        Some(text) => {
+            // The newest sample can be fine only because the suspect has left.
+            if watch.has_seen_rise() {
+                *lock(&work.run.server_errors) = Some(ServerErrors::Risen);
+            }
+            Err(OperationError::failed(FailureClass::Changed, text))
+        }
         None => Ok(remark(watch)),
     }
 }

@@ -23,6 +23,7 @@ use crate::model::cluster::{
 use crate::model::findings::{ErrorRise, ErrorShares, Excuses, ResponseSamples};
 use crate::model::release::JUDGED_STEPS;
 use crate::model::release::verdict::CHECKS;
+use crate::util::sort::Sort;
 
 /// Why droplets have started to get requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +50,8 @@ impl Occasion {
 
     fn excuses(self) -> Excuses {
         match self {
-            Self::Replacement | Self::Rehearsal => Excuses::None,
+            Self::Replacement => Excuses::OldClone,
+            Self::Rehearsal => Excuses::None,
             Self::Series | Self::Reboot => Excuses::WarmUpOrRush,
             Self::Cure | Self::Addition => Excuses::AlsoOverload,
         }
@@ -228,10 +230,6 @@ impl ResponseWatch {
         let all = self.all_samples();
         let samples = self.divide(&all, observation);
         self.wait.errors = self.errors_in(&samples);
-        // The old clone is then the first suspect, and it may still be getting worse.
-        if self.occasion == Occasion::Replacement && samples.were_requests_failing() {
-            return Reading::Fine;
-        }
 
         let rise = samples.find_rise();
         if rise != ErrorRise::None {
@@ -434,7 +432,10 @@ impl ResponseWatch {
 
         let cleared = self.steps.partition_point(|step| Some(step.checked_at) <= last_good_at);
         let first_suspect = cleared.min(self.steps.len().saturating_sub(1));
-        self.steps[first_suspect..].iter().flat_map(|step| &step.droplets).collect()
+        let mut suspects: Vec<&Droplet> =
+            self.steps[first_suspect..].iter().flat_map(|step| &step.droplets).collect();
+        suspects.stable_sort_by_key(|droplet| droplet.id);
+        suspects
     }
 }
 

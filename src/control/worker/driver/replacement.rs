@@ -38,6 +38,8 @@ pub struct Replacement {
     /// Whether the confirmed plan adds no clone.
     pub only_deletes: bool,
     has_ended_protection: bool,
+    /// Whether the new clone has failed a test that only came after the removal of the old one.
+    has_failed_late_test: bool,
     /// The new clone, from its passing the health check until it is removed again.
     pub added: Option<Droplet>,
     fate: Fate,
@@ -69,6 +71,7 @@ impl Replacement {
             may_end_protection: false,
             only_deletes: false,
             has_ended_protection: false,
+            has_failed_late_test: false,
             added: None,
             fate: Fate::Present,
             operations: Vec::new(),
@@ -124,6 +127,11 @@ impl Replacement {
             return self.describe_loss(observation);
         }
         let (state, remedy) = match (&self.added, self.is_removed()) {
+            (Some(new), true) if self.has_failed_late_test => {
+                let state = format!("{old} is gone, and the new clone may not work");
+                let detach = advice::command(["detach", &new.id.to_string()]);
+                (state, format!("To take it out, run `{detach}`"))
+            }
             (Some(new), true) if new.name == *old => {
                 return format!("{old} was replaced by a new clone with the same name").into();
             }
@@ -281,24 +289,26 @@ impl Driver<'_> {
             }
             begin(addition);
             replacement.added = self.add_clones(1, &mut replacement.operations).await?.pop();
-            Box::pin(self.test_new_clone(replacement, begin)).await?;
+            if self.is_serving(replacement.droplet.id) {
+                Box::pin(self.test_new_clone(replacement, begin)).await?;
+            } else {
+                // There is nothing to lose, and the old clone may be the cause of any errors.
+                begin(&plan.removal);
+                self.start_removal(replacement, Purpose::RemoveReplaced).await?;
+                return Box::pin(self.test_after_removal(replacement)).await;
+            }
         }
         begin(&plan.removal);
         self.start_removal(replacement, Purpose::RemoveReplaced).await
     }
 
-    /// Fails unless the responses allow the old clone to go. If that does not serve, there is nothing
-    /// to lose, and it may be the cause of any errors.
+    /// Fails unless the responses allow the old clone to go.
     async fn test_new_clone(
         &mut self,
         replacement: &mut Replacement,
         begin: StepSink<'_>,
     ) -> Result<(), DriverError> {
         let Some(addition) = replacement.operations.last() else { return Ok(()) };
-        if !self.is_serving(replacement.droplet.id) {
-            return Ok(());
-        }
-
         let mut watch = ResponseWatch::new(Occasion::Replacement);
         let Err(error) = self.watch_responses(&mut watch, addition).await else { return Ok(()) };
         replacement.fate = Fate::Kept;
@@ -308,6 +318,22 @@ impl Driver<'_> {
             self.remark(&format!("The new clone was not removed: {}", obstacle.describe()));
         }
         Err(error)
+    }
+
+    /// Fails unless the responses show that the new clone works. The old one is gone, so the new one
+    /// stays in any case.
+    async fn test_after_removal(
+        &mut self,
+        replacement: &mut Replacement,
+    ) -> Result<(), DriverError> {
+        let Some(clone) = &replacement.added else { return Ok(()) };
+        let is_addition = |state: &&OperationState| state.droplets().any(|id| id == clone.id);
+        let Some(addition) = replacement.operations.iter().find(is_addition) else { return Ok(()) };
+
+        let mut watch = ResponseWatch::new(Occasion::Replacement);
+        let end = self.watch_responses(&mut watch, addition).await;
+        replacement.has_failed_late_test = end.is_err();
+        end
     }
 
     fn is_serving(&self, id: DropletId) -> bool {
@@ -441,7 +467,7 @@ impl Driver<'_> {
         let error = match self.add_clones(1, &mut replacement.operations).await {
             Ok(mut clones) => {
                 replacement.added = clones.pop();
-                return Ok(());
+                return Box::pin(self.test_after_removal(replacement)).await;
             }
             Err(error) => error,
         };

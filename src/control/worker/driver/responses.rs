@@ -6,7 +6,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Driver, DriverError, unless_overdue, unless_stopped};
-use crate::control::scaling::{Occasion, OperationState, Outcome, Reading, ResponseWatch};
+use crate::control::scaling::{
+    Occasion, OperationState, Outcome, Reading, ResponseWatch, ServerErrors,
+};
 use crate::model::cluster::{Observation, start_sentence};
 use crate::util::message::Message;
 
@@ -26,7 +28,10 @@ impl Driver<'_> {
         }
 
         let end = Box::pin(self.wait_for_responses(watch, &observation)).await;
-        self.server_errors = Some(watch.server_errors());
+        // The newest sample can be fine only because the suspect has left.
+        let has_failed_for_rise = end.is_err() && watch.has_seen_rise();
+        self.server_errors =
+            Some(if has_failed_for_rise { ServerErrors::Risen } else { watch.server_errors() });
         if let Err(error @ (DriverError::Stopped | DriverError::GaveUp(_))) = &end {
             let current = self.read_for_result().await;
             let why = error.describe();
@@ -62,10 +67,10 @@ impl Driver<'_> {
         watch: &mut ResponseWatch,
         observation: &Observation,
     ) -> Result<(), DriverError> {
-        let mut has_waited = false;
+        let mut awaited = None;
         loop {
             let mut reading = self.read_responses(watch, observation).await?;
-            let may_be_outdated = has_waited && reading == Reading::Fine;
+            let may_be_outdated = awaited.is_some() && reading == Reading::Fine;
             if may_be_outdated || matches!(reading, Reading::Unknown | Reading::Untested) {
                 // This outlasts an outage of the API, after which there are further samples.
                 self.require_still_serving(watch).await?;
@@ -75,7 +80,7 @@ impl Driver<'_> {
                 reading = self.read_responses(watch, observation).await?;
             }
 
-            let topic = match reading {
+            match reading {
                 Reading::Fine | Reading::Unknown => {
                     if let Some(remark) = watch.server_errors().remark() {
                         self.report_once("unknown", &start_sentence(remark, Some(observation)));
@@ -92,14 +97,13 @@ impl Driver<'_> {
                     let message = watch.describe_failure(observation, current.as_deref());
                     return Err(DriverError::ErrorsRose(message));
                 }
-                Reading::AwaitsSample => "responses",
-                // The share of errors changes with each sample, which is no reason to repeat it.
-                Reading::AwaitsEndOfRise => "errors",
-            };
-            let text = start_sentence(&watch.describe_wait(observation), Some(observation));
-            self.report_once(topic, &text);
+                Reading::AwaitsSample | Reading::AwaitsEndOfRise => {}
+            }
+            // The share of errors changes with each sample, which is no reason to repeat it.
+            if awaited.replace(reading) != Some(reading) {
+                (self.say)(&start_sentence(&watch.describe_wait(observation), Some(observation)));
+            }
             self.sleep(ResponseWatch::interval(&self.controller.spec.timing)).await?;
-            has_waited = true;
         }
     }
 
