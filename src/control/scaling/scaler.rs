@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot, watch};
 
 use super::droplet::leave::KEPT;
+use super::droplet::recheck;
 use super::result::{
     DropletResult, HOW_TO_CHECK, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError,
     describe_results, find_denial, summarize,
@@ -86,7 +87,10 @@ impl ClusterScaler {
             let mut results = match self.unless_stopped(work).await {
                 Some(Ok(results)) => results,
                 Some(Err(stop)) => vec![Err(stop)],
-                None => vec![Err(interrupted(run))],
+                None => {
+                    let failure = Box::pin(recheck::end_interrupted(run)).await;
+                    vec![Err(failure.unwrap_or_else(|| interrupted(run)))]
+                }
             };
             self.unless_stopped(conclude(run, &mut results)).await;
             // Closing the channel ends the renewal of the lock.
@@ -152,6 +156,7 @@ impl ClusterScaler {
             failures: Mutex::default(),
             ignored_error: Mutex::default(),
             interruption: Mutex::default(),
+            failing_droplets: Mutex::default(),
             server_errors: Mutex::default(),
             state: Mutex::new(state),
             report,

@@ -111,3 +111,18 @@ fn up_reports_errors_that_rise_with_its_clone_and_says_once_what_it_waits_for() 
         ended.text
     );
 }
+
+#[test]
+fn a_series_that_is_interrupted_while_its_hook_fails_leaves_the_droplet_outside() {
+    let folder = tempfile::tempdir().unwrap();
+    // The hook only passes for its first run, which is the one before the step.
+    let hook = format!("clone.check = ['mkdir', '{}/ran']\n", folder.path().display());
+    let site = Site::new(2, &hook);
+    let mut running = site.start("reboot web001 web002 --yes");
+    running.wait_for("web001: running mkdir");
+
+    let ended = running.interrupt();
+    ended.says("web001 stays outside the load balancer").says("Going on could break");
+    assert_eq!((ended.code, site.api.members().len()), (Some(1), 2));
+    assert_eq!(site.api.tags("web001", "dropscale-r"), [""; 0]);
+}

@@ -2,15 +2,72 @@
 //! application. The hook was written for new clones, and this machine may not even reach the droplets.
 //! So a failure only counts if the hook has just passed, on the same droplet or on another one.
 
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::timeout;
+
 use super::check::{IfUnrunnable, run_check};
 use super::outside;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Run, lock};
 use crate::io::hook::CloneCall;
 use crate::model::cluster::{Droplet, FailureClass, Member, Observation, Role};
 
 /// How long an update gets to take effect after its command has ended, in multiples of `step_poll`.
 const SETTLING_POLLS: u32 = 3;
+
+/// How long an interrupted operation may take to keep its failing droplets outside.
+const LAST_CHANGES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A droplet that is outside the load balancer, and has failed the hook since its update.
+#[derive(Debug, Clone)]
+pub struct FailingDroplet {
+    /// The position of the droplet in the operation.
+    index: usize,
+    member: Member,
+    /// The tags by which a recovery would put it back.
+    tags: &'static [&'static str],
+    attach_command: String,
+}
+
+impl FailingDroplet {
+    /// Leaves the droplet outside, as after a failed command. Returns a sentence that says so.
+    async fn keep_outside(&self, run: &Run) -> Result<String, OperationError> {
+        let work = &DropletWork { run, index: self.index };
+        outside::protect_outside(work, &self.member).await?;
+        for tag in self.tags.iter().rev() {
+            work.untag(tag, self.member.droplet.id).await?;
+        }
+        work.set_leftover(None);
+
+        let Self { member, attach_command, .. } = self;
+        let name = &member.droplet.name;
+        Ok(format!("{name} stays outside the load balancer until you run `{attach_command}`"))
+    }
+}
+
+/// Keeps the droplets of an interrupted operation outside if they were failing the hook, and returns
+/// the failure that says so.
+pub async fn end_interrupted(run: &Run) -> Option<OperationError> {
+    let failing = std::mem::take(&mut *lock(&run.failing_droplets));
+    if failing.is_empty() {
+        return None;
+    }
+
+    let changes = join_all(failing.iter().map(|droplet| droplet.keep_outside(run)));
+    let mut results = timeout(LAST_CHANGES_TIMEOUT, changes).await.unwrap_or_default().into_iter();
+    let mut failure =
+        OperationError::failed(FailureClass::Health, "interrupted while `clone.check` was failing");
+    for droplet in &failing {
+        let name = &droplet.member.droplet.name;
+        failure = failure.and(&match results.next() {
+            Some(Ok(sentence)) => sentence,
+            _ => format!("The next operation may put {name} back unless you detach it"),
+        });
+    }
+    Some(failure)
+}
 
 /// Whether a droplet of a series has to pass the hook before it returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +97,7 @@ impl Recheck {
         work: &DropletWork<'_>,
         member: &Member,
         observation: &Observation,
-        tags: &[&str],
+        tags: &'static [&'static str],
     ) -> Result<(), OperationError> {
         if self == Self::Pointless {
             work.note("skipping `clone.check`, which did not pass before this step");
@@ -51,21 +108,22 @@ impl Recheck {
 
         let droplet = &member.droplet;
         work.wait(work.run.spec.timing.step_poll * SETTLING_POLLS).await?;
-        let failure = match run_check(work, droplet, IfUnrunnable::Fail).await {
-            Ok(_) => return Ok(()),
-            Err(stop) if stop.has_class(FailureClass::Health) => stop,
-            Err(stop) => return Err(stop),
-        };
-
-        outside::protect_outside(work, member).await?;
-        for tag in tags.iter().rev() {
-            work.untag(tag, droplet.id).await?;
+        if passes_now(work, droplet).await {
+            return Ok(());
         }
-        work.set_leftover(None);
-        let attach = observation.command_for("attach", droplet);
-        let name = &droplet.name;
-        Err(failure
-            .and(&format!("{name} stays outside the load balancer until you run `{attach}`")))
+
+        let attach_command = observation.command_for("attach", droplet);
+        let failing =
+            FailingDroplet { index: work.index, member: member.clone(), tags, attach_command };
+        lock(&work.run.failing_droplets).push(failing.clone());
+        let result = match run_check(work, droplet, IfUnrunnable::Fail).await {
+            Err(stop) if stop.has_class(FailureClass::Health) => {
+                Err(stop.and(&failing.keep_outside(work.run).await?))
+            }
+            result => result.map(drop),
+        };
+        lock(&work.run.failing_droplets).retain(|other| other.index != work.index);
+        result
     }
 }
 

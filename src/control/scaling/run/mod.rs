@@ -29,6 +29,7 @@ use self::preemption::Preemption;
 pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
+use super::droplet::recheck::FailingDroplet;
 use super::result::{DropletResult, OperationError};
 use super::{
     CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
@@ -137,6 +138,8 @@ pub struct Run {
     pub ignored_error: Mutex<Option<OperationError>>,
     /// What to report in place of the usual advice, if the operation is interrupted now.
     pub interruption: Mutex<Option<Message>>,
+    /// The droplets that have to stay outside the load balancer if the operation is interrupted now.
+    pub failing_droplets: Mutex<Vec<FailingDroplet>>,
     /// What the responses have shown, if the operation has read them.
     pub server_errors: Mutex<Option<ServerErrors>>,
     pub state: Mutex<OperationState>,

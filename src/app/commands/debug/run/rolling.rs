@@ -167,7 +167,10 @@ impl<'a> RollingCommand<'a> {
             self.console.close_board(StepEnd::Done);
             match driver.roll_batches(&self.batches).await {
                 Ok(()) => Ok(None),
-                Err(DriverError::Interrupted) => Ok(Some(INTERRUPTED.to_owned())),
+                Err(DriverError::Interrupted) => Ok(Some(match &driver.last_end {
+                    Some(end) if end.has_failed_check() => end.message.to_string(),
+                    _ => INTERRUPTED.to_owned(),
+                })),
                 Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),
                 Err(DriverError::ErrorsRose(message)) if self.has_droplets_left() => {
                     Err(DriverError::ErrorsRose(message.and(HOW_TO_GO_ON)))
