@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::scaling::{Change, Outcome, PlanOptions};
-use dropscale::simulator::{ApiError, ApiFault};
+use dropscale::simulator::{ApiError, ApiFault, World};
 
 use super::bench::Bench;
 
@@ -68,6 +68,15 @@ async fn clones_that_have_a_firewall_or_no_public_address_get_no_other() {
 
     let mut bench = with_firewalls("", &[&[]]);
     Arc::make_mut(&mut bench.spec).clone.public_networking = Some(false);
+    add(&bench, 1).await;
+    assert_eq!(firewall_changes(&bench), 0);
+}
+
+/// Somebody may have closed off the idle droplet, with rules that admit no visitor.
+#[tokio::test(start_paused = true)]
+async fn the_firewalls_of_a_base_droplet_that_does_not_serve_are_not_extended() {
+    let bench = with_firewalls("", &[&[]]);
+    bench.by_hand("web-base", World::detach_by_hand);
     add(&bench, 1).await;
     assert_eq!(firewall_changes(&bench), 0);
 }

@@ -113,7 +113,7 @@ impl Run {
         work: &DropletWork<'_>,
         observation: &Observation,
     ) -> Option<String> {
-        let planned = observation.firewall_extension(&self.spec)?;
+        let planned = observation.due_firewall_extension(&self.spec)?;
         let extend = || async {
             // The observation's firewalls are cached, and someone may have changed them since.
             let extension = match self.cloud.firewalls().await {

@@ -134,7 +134,7 @@ fn setup_warnings(
         warnings.push(text.to_owned());
     }
 
-    match context.observation.firewall_extension(context.spec) {
+    match context.observation.due_firewall_extension(context.spec) {
         Some(extension) => warnings.push(extension.announce()),
         None => {
             warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
@@ -255,7 +255,10 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
 
 /// The requests that precede the first clone if no firewall would protect it.
 pub(super) fn firewall_requests(observation: &Observation, spec: &ClusterSpec) -> Vec<ApiRequest> {
-    observation.firewall_extension(spec).map(|extension| extension.requests()).unwrap_or_default()
+    observation
+        .due_firewall_extension(spec)
+        .map(|extension| extension.requests())
+        .unwrap_or_default()
 }
 
 /// The requests that add a clone.

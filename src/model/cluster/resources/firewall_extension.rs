@@ -8,7 +8,7 @@ use std::time::Duration;
 use shell_words::quote;
 
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Firewall, Membership, Observation, Role, elapsed,
+    ClusterSpec, Droplet, Firewall, Health, Membership, Observation, Role, elapsed,
 };
 
 /// The firewalls of a base droplet, which need the ownership tag to protect its public clones.
@@ -17,6 +17,9 @@ pub(crate) struct FirewallExtension {
     pub ownership_tag: String,
     /// At least one firewall. Full ones come first, so that they fail before any other is changed.
     pub firewalls: Vec<Firewall>,
+    /// Whether the base droplet serves behind these firewalls. An idle one may have been closed off, and
+    /// its rules would then lock out all visitors, so only a person may extend them.
+    pub is_proven: bool,
 }
 
 impl FirewallExtension {
@@ -39,7 +42,11 @@ impl FirewallExtension {
         let of_base = all.iter().filter(|firewall| firewall.covers(base)).cloned();
         let (mut firewalls, with_room): (Vec<_>, Vec<_>) = of_base.partition(Firewall::is_full);
         firewalls.extend(with_room);
-        if firewalls.is_empty() { None } else { Some(Self { ownership_tag, firewalls }) }
+        if firewalls.is_empty() {
+            None
+        } else {
+            Some(Self { ownership_tag, firewalls, is_proven: true })
+        }
     }
 
     /// Like [`Self::find`], for an existing cluster. Private clones need no firewall.
@@ -48,7 +55,8 @@ impl FirewallExtension {
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> Option<Self> {
-        let base = &observation.base_member()?.droplet;
+        let member = observation.base_member()?;
+        let base = &member.droplet;
         if !spec.has_public_clones(base) {
             return None;
         }
@@ -60,7 +68,11 @@ impl FirewallExtension {
         {
             other_tags.push(tag.clone());
         }
-        Self::find(all, base, spec.ownership_tag(), &other_tags)
+        let extension = Self::find(all, base, spec.ownership_tag(), &other_tags)?;
+        // A rollback puts the base droplet back without waiting for its health check.
+        let was_put_back = observation.release_record().is_some_and(|record| record.returns_base);
+        let is_proven = member.serves() && (member.health == Health::Healthy || !was_put_back);
+        Some(Self { is_proven, ..extension })
     }
 
     /// Returns true if a clone is open, or if the next one will be because a firewall is full.
@@ -102,7 +114,8 @@ impl FirewallExtension {
                 Firewall::MAX_TAGS,
                 full.name
             ),
-            None => format!("Run `{command}`"),
+            None if self.is_proven => format!("Run `{command}`"),
+            None => format!("If those rules let a droplet serve, run `{command}`"),
         }
     }
 
@@ -124,6 +137,11 @@ impl ClusterSpec {
 }
 
 impl Observation {
+    /// Like [`Self::firewall_extension`], if an addition makes that change.
+    pub(crate) fn due_firewall_extension(&self, spec: &ClusterSpec) -> Option<FirewallExtension> {
+        self.firewall_extension(spec).filter(|extension| extension.is_proven)
+    }
+
     /// Returns the change that public clones need if no firewall protects them.
     pub(crate) fn firewall_extension(&self, spec: &ClusterSpec) -> Option<FirewallExtension> {
         FirewallExtension::for_cluster(&self.account_firewalls, self, spec)
