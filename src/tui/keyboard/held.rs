@@ -105,7 +105,10 @@ impl Held {
             && self.cause.is_in_dialog()
             && self.is_needed_by(press)
             && press.action != Some(KeyAction::ToggleAuto);
-        !press.is_step() && !is_next_command
+        // Only a `y` or a key of the page may be followed by a move, because "apk" is a command.
+        let may_move = !self.cause.is_in_dialog() || self.cause.action == Some(KeyAction::Accept);
+        let is_move = may_move && press.is_step();
+        !is_move && !is_next_command
     }
 
     /// Returns true if a key does something else once these changes have been made.

@@ -25,7 +25,7 @@ const ENGLISH: &str = "
     Sorry TLS Tidy Toby Type";
 
 const COMMANDS: &str = "
-    alias ansible apt aptitude awk aws base64 bash bat btop bzcat caddy cal cargo cat chattr clear
+    alias ansible apk apt aptitude awk aws base64 bash bat btop bzcat caddy cal cargo cat chattr clear
     curl date dig dmesg doas docker doctl dropscale dstat dyff eval exa exit fail2ban free gawk git
     grep gzip halt head helm history htop httpd iostat iptables java journalctl kill kubectl last
     ldd less logrotate lsattr make man mypy mysql nano netstat nginx npm passwd patch php pip psql
