@@ -48,11 +48,16 @@ impl Consent {
             && warns_of(plan, WarningKind::LastOfVersion)
             && let Some(last) = plan.existing().last()
         {
-            let command = advice::command(["down", &last.droplet.to_string()]);
-            let text = format!(
-                "no droplet would run the version in use. To remove {} all the same, run `{command}`",
-                last.name
-            );
+            let mut text =
+                "no droplet would run the version in use, because the base droplet runs \
+                            another one"
+                    .to_owned();
+            if plan.existing().len() > 1 {
+                let scale = advice::command(["scale", &(plan.count_after + 1).to_string()]);
+                text = format!("{text}. To keep one clone, run `{scale}`");
+            }
+            let down = advice::command(["down", &last.droplet.to_string()]);
+            text = format!("{text}. To remove the last one all the same, run `{down}`");
             return Err(Failure::new(Exit::Refused, text));
         }
         Ok(())

@@ -121,3 +121,13 @@ fn yes_does_not_let_a_resize_bring_back_the_version_of_the_base_droplet() {
         site.run(&format!("{line} --dry-run --yes"), 0);
     }
 }
+
+#[test]
+fn the_plan_warns_if_the_retirement_fills_the_cluster() {
+    for (max, is_full) in [(3, true), (4, false)] {
+        let site = Site::new(1, &format!("max = {max}\n"));
+        site.api.world.with(|world| world.add_built_image("built", Flaw::None));
+        let plan = site.run("deploy built --dry-run", 0).text;
+        assert_eq!(plan.contains("the next release needs --extra"), is_full, "{plan}");
+    }
+}

@@ -331,6 +331,21 @@ fn warn_of_rejection(deployment: &Deployment, observation: &Observation) -> Opti
     Some(format!("{} was {rejection}", deployment.snapshot))
 }
 
+/// Warns if the default retirement of the base droplet fills the cluster.
+fn warn_of_last_place(rollout: &Rollout<'_>) -> Option<String> {
+    let Rollout { observation, policy, .. } = *rollout;
+    let is_by_default = rollout.needs_lasting_clone() && !rollout.record.retires_base;
+    let staying = observation.members.iter().filter(|member| !observation.is_extra(member));
+    if !is_by_default || rollout.is_rolling_back() || staying.count() + 1 < policy.max {
+        return None;
+    }
+    Some(format!(
+        "the idle base droplet will take the last of {} places, so autoscaling cannot add a clone, \
+         and the next release needs --extra. Raise `max`, or pass --retire-base=false",
+        policy.max
+    ))
+}
+
 fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     let Rollout { observation, release, .. } = *rollout;
     let mut warnings = Vec::new();
@@ -359,6 +374,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     {
         warnings.push(warn_of_outdated_base(base, rollout));
     }
+    warnings.extend(warn_of_last_place(rollout));
     warnings.extend(warn_of_detached_base(deployment, rollout));
 
     if let Some(remaining) = observation.pause() {

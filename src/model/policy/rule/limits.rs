@@ -2,7 +2,7 @@
 //! allows.
 
 use crate::model::cluster::{
-    ClusterSpec, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation, Price,
+    ClusterSpec, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation, Price, Role,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -80,8 +80,11 @@ impl Policy {
             }
         }
 
-        // Powering on a clone whose deletion is stuck would not put it back into service.
-        let can_power_on = |member: &&Member| member.is_off() && !observation.is_set_aside(member);
+        // Powering on a clone whose deletion is stuck would not put it back into service. The base
+        // droplet is left out, because the advice is also to remove what is off.
+        let can_power_on = |member: &&Member| {
+            member.is_off() && !observation.is_set_aside(member) && member.role != Role::Base
+        };
         let off = observation.members.iter().filter(can_power_on).count();
         (room, Refusal::AtMaximum { max: self.max, off })
     }
