@@ -140,8 +140,8 @@ async fn earlier_errors_of_all_droplets_hide_no_dead_clone_and_stop_no_sound_one
         "kind = 'database'\nfailing = 0.06\nwork = 1.0",
         "kind = 'bursts'\nfailing = 0.02\nchance = 1.0",
     ];
-    for (incident, (is_dead, minutes)) in
-        sample(5, pairs(incidents, pairs([true, false], [4, 9, 30])))
+    for ((incident, is_dead), minutes) in
+        sample(5, pairs(pairs(incidents, [true, false]), [4, 9, 30]))
     {
         let bench = if is_dead { site_with_stale_snapshot().await } else { site().await };
         bench.world.with(|world| world.add_trouble(toml::from_str(incident).unwrap()));

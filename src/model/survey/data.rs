@@ -69,7 +69,7 @@ const SOURCE_FOLDERS: &str =
 const UPLOAD_PATHS: [&str; 4] =
     ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
 
-/// The lowest ID of a database that a user has created in PostgreSQL.
+/// The lowest ID of a database that a user has created in Postgres.
 const FIRST_USER_OID: u32 = 16_384;
 
 /// What was found at one path.
@@ -143,7 +143,7 @@ pub fn judge_clone(facts: &Facts, report: &mut SurveyReport) {
     report.conclude(Topic::Data, &format!("found none that was written {period}"));
 }
 
-/// Returns true if tables of a user's database in PostgreSQL or MySQL have changed. Both servers
+/// Returns true if the tables of a user's database have changed in a database server. Such servers
 /// write other files whenever they start, even if nothing uses them.
 fn has_written_tables(folder: &Folder) -> bool {
     let parts: Vec<&str> = folder.path.split('/').collect();

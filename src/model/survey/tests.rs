@@ -507,7 +507,7 @@ fn a_database_server_that_only_starts_on_a_clone_is_no_danger() {
         ("files 6 6 other 106 /var/lib/mysql/#innodb_redo", false),
         ("files 2 2 other 33 /var/www/shop/uploads", false),
     ] {
-        let report = judge_clone(&Facts::parse(["user 0", line, "done files"].into_iter()));
+        let report = judge_clone(&Facts::parse(["user 0", line, "done files"]));
         assert_eq!(dangers(&report), [is_danger.then_some(Danger::WrittenDatabase)], "{line}");
     }
 }
