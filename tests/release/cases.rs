@@ -290,7 +290,6 @@ pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
     let Ending { verdict, replaced, result, has_shown_error, .. } = run(case, droplets, seed);
     let is_rejected = matches!(verdict, Verdict::Fails(_)) && !result.contains(WITHDRAWN);
     let names_errors = result.contains("During the release");
-    eprintln!("TMP {case:?} {droplets} {seed} {result}");
     match case {
         Case::Quadrupling | Case::QuietWithStrayError => !is_rejected,
         Case::QuietAndBroken => is_rejected || names_errors || !has_shown_error,

@@ -88,7 +88,7 @@ impl Rollout<'_> {
 
         // The load only excuses errors, and proves nothing: a version that hangs looks the same.
         if samples.ends_with_overload()
-            && let Some(failure) = baseline.rise_of_errors(last(responses, 1))
+            && let Some(failure) = responses.last().and_then(|it| baseline.rise_in_overload(it))
         {
             return missing_pages.unwrap_or(ResponseVerdict::Doubt(failure));
         }

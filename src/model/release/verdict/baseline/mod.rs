@@ -25,6 +25,9 @@ const MORE_TRAFFIC: f64 = 1.3;
 /// By how much, relative to the new droplets' share, errors can differ from it and still match it.
 pub(super) const MATCH: f64 = 0.15;
 
+/// By this share, the requests of a steady site differ from one sample to the next.
+const TRAFFIC_NOISE: f64 = 0.05;
+
 /// The smallest slowdown and rise of client errors that can count against a version.
 const LEAST_SLOWDOWN_MS: f64 = 25.0;
 const LEAST_CLIENT_ERRORS: f64 = 0.1;
@@ -151,8 +154,18 @@ impl<'a> Baseline<'a> {
         self.check_time(&sum, traffic, quantile(loads, 50)?)
     }
 
-    /// Returns the server errors of these samples, if they are clearly more than before.
-    pub fn rise_of_errors(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
+    /// Returns the server errors of a sample that the load explains, if they are clearly more than
+    /// before. Those of an earlier overload already rise and fall with the traffic.
+    pub fn rise_in_overload(&self, sample: &Responses) -> Option<ReleaseFailure> {
+        let began_in_overload = self.errors_before_overload.is_some();
+        let before = self.errors_before().unwrap_or(0.0);
+        if began_in_overload && newly_failing(sample, before) < TRAFFIC_NOISE {
+            return None;
+        }
+        self.rise_of_errors(&[*sample])
+    }
+
+    fn rise_of_errors(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
         let sum = Responses::sum(steps)?;
         let usual = self.errors.unwrap_or_default();
         self.have_errors_risen(&sum, usual)
