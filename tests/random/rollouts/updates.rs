@@ -145,12 +145,6 @@ struct Row {
     stops: [usize; 4],
     /// How many stop for another reason, such as the load.
     others: usize,
-    added_minutes: Vec<f64>,
-}
-
-fn minutes(outcome: &Outcome) -> f64 {
-    let attempt = &outcome.attempts[0];
-    (attempt.until_second - attempt.from_second) as f64 / 60.0
 }
 
 #[test]
@@ -161,9 +155,6 @@ fn the_score_of_the_patches() {
         let shift = draw(seed);
         let outcome = run(&shift);
         let is_done = outcome.attempts[0].result == Some(Ok(()));
-        let is_good = shift.patch.failing == 0.0;
-        let blind =
-            (is_good && is_done).then(|| run(&Shift { reports_responses: false, ..shift.clone() }));
 
         let [_, _, responses_lag_s, _] = shift.reports.extra_lags_s;
         let responses = if responses_lag_s > 0 { "late" } else { "current" };
@@ -181,20 +172,14 @@ fn the_score_of_the_patches() {
         } else {
             row.others += 1;
         }
-        row.added_minutes.extend(blind.map(|blind| minutes(&outcome) - minutes(&blind)));
     });
 
-    for (name, mut row) in rows.into_inner().unwrap() {
+    for (name, row) in rows.into_inner().unwrap() {
         let [first, second, later, never] = row.stops;
         println!(
             "{name}: {first} stop at the first droplet, {second} at the second, {later} later, \
              {never} never, and {} for another reason",
             row.others
         );
-        row.added_minutes.sort_by(f64::total_cmp);
-        if let Some(most) = row.added_minutes.last() {
-            let median = row.added_minutes[row.added_minutes.len() / 2];
-            println!("  added minutes: {median:.1} in the median, and {most:.1} at most");
-        }
     }
 }
