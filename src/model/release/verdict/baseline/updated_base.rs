@@ -26,8 +26,10 @@ impl EarlierSamples {
             served_snapshot_at(rollout)? - rollout.spec.timing.metrics_step * UPDATE_STEPS;
         let (before, since) = self.calm.split_at(self.start_of_rise(earliest)?);
         let began_before_release = since.first()?.at <= rollout.record.at;
-        // The first sample of either time may only have a part of its errors.
-        let is_steady = are_steady(since.get(1..)?) && are_steady(last(&self.now, CHECKS - 1));
+        // The first sample of either time may only have a part of its errors, but it takes two samples
+        // to show a level.
+        let whole_samples = last(since, (since.len() - 1).max(2));
+        let is_steady = are_steady(whole_samples) && are_steady(last(&self.now, CHECKS - 1));
         if !began_before_release || !is_steady || !self.is_rise_confirmed(before, since)? {
             return None;
         }
@@ -61,13 +63,18 @@ impl EarlierSamples {
         let usual = Responses::sum(last(before, LEVEL_SAMPLES))?.error_share();
         let peak = since.iter().map(Responses::error_share).fold(0.0, f64::max) - usual;
         let rise = Responses::sum(last(since, CHECKS))?.error_share() - usual;
-        let rise_with_canary = Responses::sum(&self.now)?.error_share() - usual;
+        let with_canary = Responses::sum(&self.now)?;
+        let rise_with_canary = with_canary.error_share() - usual;
 
         // Two droplets with the version share the requests with one more droplet than one did.
         let expected_growth = 2.0 * self.old_share;
-        let least_growth =
-            if expected_growth > 1.0 { expected_growth.midpoint(1.0) } else { STILL_LEVEL };
-        Some(rise >= peak / 2.0 && rise_with_canary >= rise * least_growth)
+        let least_rise = if expected_growth > 1.0 {
+            let by_chance = STEADY_DEVIATIONS * chance(usual + rise, with_canary.all);
+            (rise * expected_growth.midpoint(1.0)).max(rise + by_chance)
+        } else {
+            rise * STILL_LEVEL
+        };
+        Some(rise >= peak / 2.0 && rise_with_canary >= least_rise)
     }
 }
 
