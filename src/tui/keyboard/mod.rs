@@ -239,13 +239,17 @@ impl Keyboard {
         }
 
         let released = self.release(app);
-        self.word = Word::default();
         if press.is_escape() {
             self.typing = Typing::default();
             app.dismiss_toast(TEXT_WARNING);
             app.dismiss_toast(TEXT_AFTER_CHANGE);
         }
-        [released, app.handle_input(&Event::Key(press.key))].concat()
+        let tasks = app.handle_input(&Event::Key(press.key));
+        // A command from the palette stays deliberate for as long as its dialog is open.
+        if !self.word.is_entered_command() || !app.is_asking() {
+            self.word = Word::default();
+        }
+        [released, tasks].concat()
     }
 
     /// Returns the tasks that need not wait.
