@@ -116,7 +116,7 @@ fn no_word_or_shell_command_changes_anything() {
     let commands = COMMANDS.split_whitespace().map(|command| format!("{command}\r"));
     let words = ENGLISH.split_whitespace().map(str::to_owned).chain(commands);
     for (word, (state, pace_ms)) in
-        sample(211, pairs(words, Vec::from_iter(pairs(STATES, PACES_MS))))
+        sample(211, pairs(words, pairs(STATES, PACES_MS).collect::<Vec<_>>()))
     {
         assert_harmless(&word, state, pace_ms);
     }
