@@ -49,6 +49,7 @@ impl Session {
             '\x7f' => KeyCode::Backspace.into(),
             '\x03' => KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL),
             '\x01' => KeyEvent::new(KeyCode::Char('a'), KeyModifiers::CONTROL),
+            '\x0c' => KeyEvent::new(KeyCode::Char('l'), KeyModifiers::CONTROL),
             '⑤' => KeyCode::F(5).into(),
             '↓' => KeyCode::Down.into(),
             '\t' => KeyCode::Tab.into(),

@@ -323,7 +323,7 @@ fn leaving_tells_a_deliberate_confirmation_from_a_word() {
     let cases = [
         ("d", "y", [1, 0]),
         ("", ":pause 2h\ry\r", [1, 0]),
-        ("", ":pause 2h\r\x01y", [1, 0]),
+        ("", ":pause 2h\r\x0cy", [1, 0]),
         ("", "dy", [0, 1]),
         ("d", "yes", [0, 1]),
     ];
