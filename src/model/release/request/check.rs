@@ -121,7 +121,7 @@ impl Deployment {
             || (has_new_retirement
                 && running.is_at_canary()
                 && self.returns_base(retires_base, running.observation));
-        // Whoever started a release has decided about its base droplet, but not for a rollback.
+        // A running release keeps its choice about the base droplet. Only a rollback adds the default.
         let is_preferred =
             running.record.prefers_retirement || (self.prefers_retirement && self.is_rollback());
         let record = ReleaseRecord {

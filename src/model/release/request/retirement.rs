@@ -57,7 +57,7 @@ impl Deployment {
         })
     }
 
-    /// Returns the request as it is made if nobody is asked about the base droplet.
+    /// Returns the request with the default choice of whether to retire the base droplet.
     #[doc(hidden)]
     #[must_use]
     pub fn with_default_retirement(
