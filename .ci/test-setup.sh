@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced before tests run.
 
-# The tests of ssh, run, logs, top, releases and queues start real servers. On Debian and Ubuntu they must not be skipped.
+# For the tests in modules named `servers`, which fail if a server is missing.
 if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash curl gawk mawk busybox free redis-server prometheus promtool 2> /dev/null; then
     .ci/apt-install openssh-server haproxy curl gawk mawk busybox procps redis-server prometheus
@@ -9,7 +9,6 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ] || [ ! -x /usr/bin/caddy ] || [ ! -x /usr/sbin/logrotate ]; then
     .ci/apt-install nginx apache2 caddy logrotate
   fi
-  export DROPSCALE_TEST_SERVERS=1
 
   # For tests/multiplexers/run.
   hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect
@@ -18,11 +17,6 @@ if [ -f /etc/debian_version ]; then
   # For the lints.
   hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
-
-# Prints the names of the ignored tests that .ci/run runs.
-list_slow_tests() {
-  grep -rhA 1 --include='[a-z]*.rs' '^#\[.*ignore = "slow' tests | sed -n 's/.*fn \([a-z0-9_]*\)(.*/\1/p'
-}
 
 # tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.
 # In CI on Linux it always runs, and fails if it cannot.

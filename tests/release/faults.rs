@@ -224,13 +224,6 @@ async fn the_machine_that_continues_a_release_can_be_killed_too() {
     two_machines_are_killed(9).await;
 }
 
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored any_two_machines`
-#[tokio::test(start_paused = true)]
-#[ignore = "takes minutes"]
-async fn any_two_machines_of_a_release_can_be_killed() {
-    two_machines_are_killed(1).await;
-}
-
 /// Kills the release at each change, before or after it has taken effect. Another machine
 /// continues.
 #[tokio::test(start_paused = true)]
@@ -318,9 +311,20 @@ async fn a_release_ends_whatever_change_fails() {
     every_change_fails(7, 13).await;
 }
 
-/// `cargo test -- --ignored every_change_of_a_release`
-#[tokio::test(start_paused = true)]
-#[ignore = "every seventh change is enough for each day"]
-async fn every_change_of_a_release_can_fail() {
-    every_change_fails(1, 1).await;
+mod nightly {
+    use super::*;
+
+    /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored any_two_machines`
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes minutes"]
+    async fn any_two_machines_of_a_release_can_be_killed() {
+        two_machines_are_killed(1).await;
+    }
+
+    /// `cargo test -- --ignored every_change_of_a_release`
+    #[tokio::test(start_paused = true)]
+    #[ignore = "every seventh change is enough for each day"]
+    async fn every_change_of_a_release_can_fail() {
+        every_change_fails(1, 1).await;
+    }
 }

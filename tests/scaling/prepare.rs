@@ -1,5 +1,5 @@
-//! `clone.prepare` in virtual time. `first_minute` adds faults, and `real_time::ssh::prepare` runs
-//! it on real servers.
+//! `clone.prepare` in virtual time. `first_minute` adds faults, and `real_time::servers::prepare`
+//! runs it on real servers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};

@@ -57,34 +57,38 @@ async fn the_reason_of_autoscaling_is_logged() {
     assert_eq!(log(&bench), ["2 → 3: below the minimum"]);
 }
 
-/// Prints what two machines that scale a cluster for a day send to DigitalOcean, and what a new one
-/// can say afterwards: `cargo test --test main -- --ignored --nocapture what_a_day_costs`
-#[tokio::test(start_paused = true)]
-#[ignore = "a measurement"]
-async fn what_a_day_costs() {
-    println!(
-        "| cluster | requests an hour | changes an hour | tags at the end |\n|---|---|---|---|"
-    );
-    for (name, factors) in [("idle", [1.0, 1.0]), ("busy", [1.0, 4.0])] {
-        let mut bench = Bench::new("account = { droplet_limit = 200 }");
-        Arc::make_mut(&mut bench.spec).timing = Timing::default();
-        let policy = Arc::make_mut(&mut bench.policy);
-        (policy.max, policy.targets) = (12, [(Metric::Cpu, 60.0)].into());
-        (policy.scale_up, policy.scale_down) = ([].into(), [].into());
-        let mut machines = [bench.controller(), bench.controller()];
-        for minute in 0..24 * 60 {
-            bench.world.with(|world| world.set_load_factor(factors[minute / 30 % 2]));
-            for machine in &mut machines {
-                let evaluation = machine.evaluate().await.unwrap();
-                machine.act(&evaluation, Arc::new(|_| {}), std::future::pending()).await;
+mod measurements {
+    use super::*;
+
+    /// Prints what two machines that scale a cluster for a day send to DigitalOcean, and what a new one
+    /// can say afterwards: `cargo test --test main -- --ignored --nocapture what_a_day_costs`
+    #[tokio::test(start_paused = true)]
+    #[ignore = "a measurement"]
+    async fn what_a_day_costs() {
+        println!(
+            "| cluster | requests an hour | changes an hour | tags at the end |\n|---|---|---|---|"
+        );
+        for (name, factors) in [("idle", [1.0, 1.0]), ("busy", [1.0, 4.0])] {
+            let mut bench = Bench::new("account = { droplet_limit = 200 }");
+            Arc::make_mut(&mut bench.spec).timing = Timing::default();
+            let policy = Arc::make_mut(&mut bench.policy);
+            (policy.max, policy.targets) = (12, [(Metric::Cpu, 60.0)].into());
+            (policy.scale_up, policy.scale_down) = ([].into(), [].into());
+            let mut machines = [bench.controller(), bench.controller()];
+            for minute in 0..24 * 60 {
+                bench.world.with(|world| world.set_load_factor(factors[minute / 30 % 2]));
+                for machine in &mut machines {
+                    let evaluation = machine.evaluate().await.unwrap();
+                    machine.act(&evaluation, Arc::new(|_| {}), std::future::pending()).await;
+                }
+                tokio::time::sleep(Duration::from_secs(60)).await;
             }
-            tokio::time::sleep(Duration::from_secs(60)).await;
+            let changes = bench
+                .world
+                .with(|world| world.log().iter().filter(|call| call.method != "GET").count());
+            let tags = bench.world.with(|world| world.tags().len());
+            println!("| {name} | {} | {:.1} | {tags} |", bench.calls() / 24, changes as f64 / 24.0);
+            log(&bench).iter().rev().take(4).for_each(|entry| println!("{entry}"));
         }
-        let changes = bench
-            .world
-            .with(|world| world.log().iter().filter(|call| call.method != "GET").count());
-        let tags = bench.world.with(|world| world.tags().len());
-        println!("| {name} | {} | {:.1} | {tags} |", bench.calls() / 24, changes as f64 / 24.0);
-        log(&bench).iter().rev().take(4).for_each(|entry| println!("{entry}"));
     }
 }

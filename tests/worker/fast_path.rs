@@ -216,19 +216,23 @@ async fn a_day_of_steady_traffic_has_at_most_three_changes_without_the_forecast(
     assert!(changes <= 3, "{changes}");
 }
 
-/// The forecast lets the CPU usage come closest to the trigger.
-#[tokio::test(start_paused = true)]
-#[ignore = "takes minutes"]
-async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
-    for cpu in [76, 80, 83] {
-        let changes = changes_in(MINUTE * 24 * 60, cpu, "forecast = 'full'").await;
-        println!("CPU {cpu}%: {changes} changes");
-        assert!(changes <= 3);
-    }
-}
-
 async fn changes_in(time: Duration, cpu: u32, settings: &str) -> u64 {
     let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), Reach::All).await;
     sleep(time).await;
     stage.cluster().operation_counts.values().sum()
+}
+
+mod nightly {
+    use super::*;
+
+    /// The forecast lets the CPU usage come closest to the trigger.
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes minutes"]
+    async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
+        for cpu in [76, 80, 83] {
+            let changes = changes_in(MINUTE * 24 * 60, cpu, "forecast = 'full'").await;
+            println!("CPU {cpu}%: {changes} changes");
+            assert!(changes <= 3);
+        }
+    }
 }

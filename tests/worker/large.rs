@@ -191,27 +191,6 @@ async fn failed_readings_prevent_scaling_down_and_droplets_outside_the_sample_do
     assert_eq!(failed.wanted, ScalingAction::NoChange, "{failed}");
 }
 
-/// `cargo test --test main -- --ignored four_hours`
-#[tokio::test(start_paused = true)]
-#[ignore = "takes a minute"]
-async fn a_thousand_droplets_never_exceed_the_request_limits_in_four_hours() {
-    Account::new(1000).watch(MINUTE * 240, MINUTE).await;
-    Account::new(1000).watch_beside_other_program(MINUTE * 240).await;
-}
-
-/// `cargo test --test main -- --ignored --nocapture requests_of`
-#[tokio::test(start_paused = true)]
-#[ignore = "prints a table"]
-async fn requests_of_clusters_of_all_sizes() {
-    for droplets in [5, 50, 300, 1000] {
-        let account = Account::new(droplets);
-        account.controller(&[]).evaluate().await.unwrap();
-        let first = account.requests();
-        let hour = account.watch(MINUTE * 60, MINUTE).await;
-        println!("{droplets} droplets: {first} requests at first, {hour} an hour");
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_first_status_of_fifty_droplets_takes_at_most_five_round_trips() {
     let account = Account::new(50);
@@ -256,5 +235,34 @@ async fn frequent_refreshes_leave_requests_for_decisions_and_operations() {
         assert!(usage.minute_left >= 50 && usage.hour_left >= 50, "after {second} s: {usage:?}");
         assert_eq!(cluster.connection, ConnectionState::Live, "after {second} s");
         assert!(second != 50 * 60 || super::serving(cluster) == 3, "{:#?}", cluster.events);
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    /// `cargo test --test main -- --ignored four_hours`
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes a minute"]
+    async fn a_thousand_droplets_never_exceed_the_request_limits_in_four_hours() {
+        Account::new(1000).watch(MINUTE * 240, MINUTE).await;
+        Account::new(1000).watch_beside_other_program(MINUTE * 240).await;
+    }
+}
+
+mod measurements {
+    use super::*;
+
+    /// `cargo test --test main -- --ignored --nocapture requests_of`
+    #[tokio::test(start_paused = true)]
+    #[ignore = "prints a table"]
+    async fn requests_of_clusters_of_all_sizes() {
+        for droplets in [5, 50, 300, 1000] {
+            let account = Account::new(droplets);
+            account.controller(&[]).evaluate().await.unwrap();
+            let first = account.requests();
+            let hour = account.watch(MINUTE * 60, MINUTE).await;
+            println!("{droplets} droplets: {first} requests at first, {hour} an hour");
+        }
     }
 }

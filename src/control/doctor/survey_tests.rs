@@ -45,24 +45,28 @@ fn evidence(output: &str) -> Vec<String> {
     report.findings.into_iter().chain(notes).map(|finding| finding.evidence).collect()
 }
 
-#[test]
-#[cfg_attr(not(has_awks), ignore = "needs gawk and mawk")]
-fn each_configuration_gets_its_findings_and_no_others() {
-    let functions = definitions();
-    let cases = read("tests/surveys/configurations.sh");
-    let (helpers, cases) = cases.split_once("\n## ").unwrap();
+mod servers {
+    use super::*;
 
-    let mut failures = Vec::new();
-    for case in cases.split("\n## ") {
-        let expected: Vec<&str> =
-            case.lines().filter_map(|line| line.strip_prefix("# Finds: ")).collect();
-        for awk in ["/usr/bin/gawk", "/usr/bin/mawk"] {
-            let output = run(&format!("{functions}\n{helpers}\n## {case}"), awk);
-            let found = evidence(&output);
-            if found != expected || output.contains("SECRET") {
-                failures.push(format!("{case}\n{awk} finds {found:?} in\n{output}"));
+    #[test]
+    #[ignore = "needs gawk and mawk"]
+    fn each_configuration_gets_its_findings_and_no_others() {
+        let functions = definitions();
+        let cases = read("tests/surveys/configurations.sh");
+        let (helpers, cases) = cases.split_once("\n## ").unwrap();
+
+        let mut failures = Vec::new();
+        for case in cases.split("\n## ") {
+            let expected: Vec<&str> =
+                case.lines().filter_map(|line| line.strip_prefix("# Finds: ")).collect();
+            for awk in ["/usr/bin/gawk", "/usr/bin/mawk"] {
+                let output = run(&format!("{functions}\n{helpers}\n## {case}"), awk);
+                let found = evidence(&output);
+                if found != expected || output.contains("SECRET") {
+                    failures.push(format!("{case}\n{awk} finds {found:?} in\n{output}"));
+                }
             }
         }
+        assert!(failures.is_empty(), "{}", failures.join("\n"));
     }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

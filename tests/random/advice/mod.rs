@@ -87,12 +87,6 @@ fn in_a_rush_during_a_release_no_droplet_is_advised_beyond_the_maximum() {
     assert_eq!([103, 138].map(try_seed), [None, None]);
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_advice() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_advice");
-}
-
 /// The failed requests in thousands and the droplet-hours of some days.
 #[derive(Default)]
 struct Cost {
@@ -113,34 +107,6 @@ struct Score {
     changes: usize,
     with_person: Cost,
     alone: Cost,
-}
-
-#[test]
-#[ignore = "takes many minutes"]
-fn the_score_of_the_advice() {
-    let scores = Mutex::new(BTreeMap::<&str, Score>::new());
-    on_all_cores(chosen_seeds(), |seed| {
-        let story = Story::draw(seed);
-        let (outcome, diary) = play_with_person(&story);
-        let alone = play_alone(&story);
-        if let Some(faults) = describe_faults(&story, &outcome, &diary) {
-            println!("{faults}");
-        }
-
-        let mut scores = scores.lock().unwrap();
-        let score = scores.entry(story.fault.name()).or_default();
-        score.days += 1;
-        score.changes += diary.changes;
-        score.with_person.add(&outcome);
-        score.alone.add(&alone);
-    });
-
-    println!("| kind of day | days | changes | with the person | without |\n|---|---|---|---|---|");
-    for (kind, Score { days, changes, with_person, alone }) in scores.into_inner().unwrap() {
-        let [with_person, alone] = [with_person, alone]
-            .map(|cost| format!("{:.0} / {:.0}", cost.failed_thousands, cost.droplet_hours));
-        println!("| {kind} | {days} | {changes} | {with_person} | {alone} |");
-    }
 }
 
 #[test]
@@ -179,4 +145,48 @@ fn a_key_that_misses_its_droplet_or_opens_nothing_is_a_fault() {
 #[ignore = "slow: .ci/run runs it"]
 fn no_key_is_advised_that_the_minimum_or_a_running_replacement_would_refuse() {
     assert_eq!([3235, 3355, 3361].map(try_seed), [None, None, None]);
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_advice() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_advice");
+    }
+}
+
+mod measurements {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn the_score_of_the_advice() {
+        let scores = Mutex::new(BTreeMap::<&str, Score>::new());
+        on_all_cores(chosen_seeds(), |seed| {
+            let story = Story::draw(seed);
+            let (outcome, diary) = play_with_person(&story);
+            let alone = play_alone(&story);
+            if let Some(faults) = describe_faults(&story, &outcome, &diary) {
+                println!("{faults}");
+            }
+
+            let mut scores = scores.lock().unwrap();
+            let score = scores.entry(story.fault.name()).or_default();
+            score.days += 1;
+            score.changes += diary.changes;
+            score.with_person.add(&outcome);
+            score.alone.add(&alone);
+        });
+
+        println!(
+            "| kind of day | days | changes | with the person | without |\n|---|---|---|---|---|"
+        );
+        for (kind, Score { days, changes, with_person, alone }) in scores.into_inner().unwrap() {
+            let [with_person, alone] = [with_person, alone]
+                .map(|cost| format!("{:.0} / {:.0}", cost.failed_thousands, cost.droplet_hours));
+            println!("| {kind} | {days} | {changes} | {with_person} | {alone} |");
+        }
+    }
 }

@@ -372,12 +372,6 @@ fn a_confirmed_change_starts_when_its_dialog_said() {
 }
 
 #[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_starts() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_starts");
-}
-
-#[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_dialog_that_misstates_the_start_is_found() {
     let always_waits = play_day(4, |_| "Starts after the running operation".to_owned());
@@ -385,4 +379,14 @@ fn a_dialog_that_misstates_the_start_is_found() {
 
     let never_waits = play_day(10, |_| "Starts now".to_owned());
     assert!(never_waits.unwrap().contains("it has waited"));
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_starts() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_starts");
+    }
 }

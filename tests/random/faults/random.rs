@@ -165,8 +165,12 @@ fn no_lasting_fault_blocks_growth_or_goes_unreported() {
     try_seeds(sample(93, seeds).collect(), try_seed, "many_seeds_of_faults");
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_faults() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_faults");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_faults() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_faults");
+    }
 }

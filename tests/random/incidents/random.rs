@@ -434,8 +434,12 @@ fn every_frame_of_random_days_stands_still_and_leads_with_the_news() {
     }
 }
 
-#[test]
-#[ignore = "takes minutes. DROPSCALE_TEST_SEEDS=FROM..TO chooses the nights"]
-fn many_seeds_of_incidents() {
-    check_nights(chosen_seeds().into_iter());
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes minutes. DROPSCALE_TEST_SEEDS=FROM..TO chooses the nights"]
+    fn many_seeds_of_incidents() {
+        check_nights(chosen_seeds().into_iter());
+    }
 }

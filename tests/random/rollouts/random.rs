@@ -185,8 +185,12 @@ fn our_own_work_costs_no_request_with_late_sources() {
     try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "many_seeds_of_rollouts");
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_rollouts() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_rollouts");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_rollouts() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_rollouts");
+    }
 }

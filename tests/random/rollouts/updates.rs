@@ -133,12 +133,6 @@ fn a_patch_that_hangs_stops_by_the_second_droplet_although_its_visitors_leave() 
     assert!(outcome.patched.len() <= 2 && message(&outcome).contains(RISE), "{outcome}");
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_patches() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_patches");
-}
-
 #[derive(Debug, Default)]
 struct Row {
     /// How many series stop at the first droplet, at the second, at a later one, and never.
@@ -147,39 +141,53 @@ struct Row {
     others: usize,
 }
 
-#[test]
-#[ignore = "prints a score"]
-fn the_score_of_the_patches() {
-    let rows: Mutex<BTreeMap<String, Row>> = Mutex::default();
-    on_all_cores(chosen_seeds(), |seed| {
-        let shift = draw(seed);
-        let outcome = run(&shift);
-        let is_done = outcome.attempts[0].result == Some(Ok(()));
+mod nightly {
+    use super::*;
 
-        let [_, _, responses_lag_s, _] = shift.reports.extra_lags_s;
-        let responses = if responses_lag_s > 0 { "late" } else { "current" };
-        let mut name =
-            format!("{responses} responses, breaks {:3.0}%", shift.patch.failing * 100.0);
-        if shift.patch.hangs {
-            name += ", unanswered";
-        }
-        let mut rows = rows.lock().unwrap();
-        let row = rows.entry(name).or_default();
-        if is_done {
-            row.stops[3] += 1;
-        } else if message(&outcome).contains(RISE) {
-            row.stops[outcome.patched.len().min(3) - 1] += 1;
-        } else {
-            row.others += 1;
-        }
-    });
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_patches() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_patches");
+    }
+}
 
-    for (name, row) in rows.into_inner().unwrap() {
-        let [first, second, later, never] = row.stops;
-        println!(
-            "{name}: {first} stop at the first droplet, {second} at the second, {later} later, \
-             {never} never, and {} for another reason",
-            row.others
-        );
+mod measurements {
+    use super::*;
+
+    #[test]
+    #[ignore = "prints a score"]
+    fn the_score_of_the_patches() {
+        let rows: Mutex<BTreeMap<String, Row>> = Mutex::default();
+        on_all_cores(chosen_seeds(), |seed| {
+            let shift = draw(seed);
+            let outcome = run(&shift);
+            let is_done = outcome.attempts[0].result == Some(Ok(()));
+
+            let [_, _, responses_lag_s, _] = shift.reports.extra_lags_s;
+            let responses = if responses_lag_s > 0 { "late" } else { "current" };
+            let mut name =
+                format!("{responses} responses, breaks {:3.0}%", shift.patch.failing * 100.0);
+            if shift.patch.hangs {
+                name += ", unanswered";
+            }
+            let mut rows = rows.lock().unwrap();
+            let row = rows.entry(name).or_default();
+            if is_done {
+                row.stops[3] += 1;
+            } else if message(&outcome).contains(RISE) {
+                row.stops[outcome.patched.len().min(3) - 1] += 1;
+            } else {
+                row.others += 1;
+            }
+        });
+
+        for (name, row) in rows.into_inner().unwrap() {
+            let [first, second, later, never] = row.stops;
+            println!(
+                "{name}: {first} stop at the first droplet, {second} at the second, {later} later, \
+                 {never} never, and {} for another reason",
+                row.others
+            );
+        }
     }
 }

@@ -265,20 +265,6 @@ fn a_capacity_that_one_output_lacks_is_a_contradiction() {
 }
 
 #[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_agreement() {
-    try_seeds(chosen_seeds(), try_outputs, "many_seeds_of_agreement");
-}
-
-/// A mark is an estimate, which cannot know of a bottleneck that the site has never reached.
-#[test]
-#[ignore = "takes many minutes"]
-fn the_score_of_the_marks() {
-    let MarkScore { right, wrong, .. } = score_marks(chosen_seeds());
-    assert!(wrong * 20 <= right + wrong, "more than 5% of the marks are wrong");
-}
-
-#[test]
 #[ignore = "slow: .ci/run runs it"]
 fn traffic_between_the_marks_changes_nothing() {
     let day = Day::new(5, 54.0, 10).by(Rule::Cpu, Driver::Service);
@@ -417,4 +403,26 @@ fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     end.screen("d").expect("this load needs 6 droplets");
 
     end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("w").expect("Too few     for");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_agreement() {
+        try_seeds(chosen_seeds(), try_outputs, "many_seeds_of_agreement");
+    }
+}
+
+mod measurements {
+    use super::*;
+
+    /// A mark is an estimate, which cannot know of a bottleneck that the site has never reached.
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn the_score_of_the_marks() {
+        let MarkScore { right, wrong, .. } = score_marks(chosen_seeds());
+        assert!(wrong * 20 <= right + wrong, "more than 5% of the marks are wrong");
+    }
 }

@@ -414,23 +414,27 @@ fn jobs_usual_errors_and_a_blip_after_an_outage_are_no_waves() {
     }
 }
 
-/// Also prints how many messages the days have sent.
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_alerts() {
-    let [about_errors, all, failures] = [(); 3].map(|()| AtomicUsize::new(0));
-    on_all_cores(chosen_seeds(), |seed| {
-        let record = Record::of(draw_day(seed));
-        about_errors.fetch_add(record.messages_about(ERRORS).count(), Ordering::Relaxed);
-        all.fetch_add(record.messages.len(), Ordering::Relaxed);
+mod nightly {
+    use super::*;
 
-        let faults = record.broken_laws();
-        if !faults.is_empty() {
-            println!("{}", record.describe(&faults));
-            failures.fetch_add(1, Ordering::Relaxed);
-        }
-    });
+    /// Also prints how many messages the days have sent.
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_alerts() {
+        let [about_errors, all, failures] = [(); 3].map(|()| AtomicUsize::new(0));
+        on_all_cores(chosen_seeds(), |seed| {
+            let record = Record::of(draw_day(seed));
+            about_errors.fetch_add(record.messages_about(ERRORS).count(), Ordering::Relaxed);
+            all.fetch_add(record.messages.len(), Ordering::Relaxed);
 
-    println!("{all:?} messages, {about_errors:?} of them about server errors");
-    assert_eq!(failures.into_inner(), 0, "so many days break a law");
+            let faults = record.broken_laws();
+            if !faults.is_empty() {
+                println!("{}", record.describe(&faults));
+                failures.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+
+        println!("{all:?} messages, {about_errors:?} of them about server errors");
+        assert_eq!(failures.into_inner(), 0, "so many days break a law");
+    }
 }

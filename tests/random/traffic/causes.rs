@@ -187,12 +187,6 @@ fn at_most_one_cause_in_twenty_is_wrong() {
 }
 
 #[test]
-#[ignore = "takes many minutes"]
-fn the_score_of_the_causes() {
-    score(chosen_seeds());
-}
-
-#[test]
 #[ignore = "slow: .ci/run runs it"]
 fn full_workers_are_no_database_if_sticky_sessions_keep_the_clones_idle() {
     let (causes, _) = causes(&draw_with_incident(70_111));
@@ -216,4 +210,14 @@ fn errors_that_fall_before_any_clone_joins_do_not_clear_a_full_database() {
     let late = causes.split_off(40);
     let blamed = late.iter().flatten().filter(|it| it.contains("did not help")).count();
     assert!(blamed * 2 > late.len(), "{late:?}\n{outcome}");
+}
+
+mod measurements {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn the_score_of_the_causes() {
+        score(chosen_seeds());
+    }
 }

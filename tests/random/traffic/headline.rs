@@ -121,8 +121,12 @@ fn along_random_days_the_headline_is_whole_and_steady() {
     try_seeds((6000..6018).collect(), try_headline, "many_seeds_of_the_headline");
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_the_headline() {
-    try_seeds(chosen_seeds(), try_headline, "many_seeds_of_the_headline");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_the_headline() {
+        try_seeds(chosen_seeds(), try_headline, "many_seeds_of_the_headline");
+    }
 }

@@ -229,8 +229,12 @@ fn late_sources_cause_no_lasting_overload() {
     try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "many_seeds_of_traffic");
 }
 
-#[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_traffic() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_traffic");
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_traffic() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_traffic");
+    }
 }

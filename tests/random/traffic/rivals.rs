@@ -111,51 +111,58 @@ fn cell(outcome: &Outcome) -> String {
     format!("{:.0} / {:.0}", outcome.failed_requests / 1000.0, outcome.droplet_hours)
 }
 
-/// Prints a table, from which `docs/measurements.md` quotes our losses.
-#[test]
-#[ignore = "takes minutes"]
-fn a_good_day_and_the_bad_ones() {
-    let good = Day::good();
-    let with = |trouble| good.clone().with(trouble);
-    let days = [
-        ("good", good.clone()),
-        (
-            "the database stalls for 40 minutes",
-            with(Trouble::between(Kind::FailingDatabase(0.4), 60, 100)),
-        ),
-        (
-            "the base droplet has a job of 45%",
-            with(Trouble::always(Kind::Job(0.45)).on("web-base")),
-        ),
-        (
-            "a backup runs for three hours",
-            with(Trouble::between(Kind::Backup, 660, 840).on("web-base")),
-        ),
-        ("connections stay from night to noon", with(Trouble::between(Kind::Sticky, 780, 1440))),
-        ("full at 50% CPU", Day::with_one_thread()),
-        ("a fifth droplet gets too few connections (2 hours)", shared::few_connections()),
-        (
-            "the database serves 400 of 500 requests a second (3 hours)",
-            shared::full_database(30, 5),
-        ),
-        ("a third party is slow while traffic rises (2 hours)", shared::slow_third_party()),
-        ("1% of the requests fail in bursts", with(Trouble::always(Kind::Bursts(0.3)))),
-    ];
+mod measurements {
+    use super::*;
 
-    println!("| day | dropscale | without the forecast | Autoscale Pools | Kubernetes |");
-    println!("|---|---|---|---|---|");
-    for (name, day) in days {
-        let plain = Day { rule: Rule::Cpu, ..day.clone() };
-        let outcomes = [
-            run(&day),
-            run(&plain),
-            run_with(&plain, async |stage| follow(stage, pools()).await),
-            run_kubernetes(&day),
+    /// Prints a table, from which `docs/measurements.md` quotes our losses.
+    #[test]
+    #[ignore = "takes minutes"]
+    fn a_good_day_and_the_bad_ones() {
+        let good = Day::good();
+        let with = |trouble| good.clone().with(trouble);
+        let days = [
+            ("good", good.clone()),
+            (
+                "the database stalls for 40 minutes",
+                with(Trouble::between(Kind::FailingDatabase(0.4), 60, 100)),
+            ),
+            (
+                "the base droplet has a job of 45%",
+                with(Trouble::always(Kind::Job(0.45)).on("web-base")),
+            ),
+            (
+                "a backup runs for three hours",
+                with(Trouble::between(Kind::Backup, 660, 840).on("web-base")),
+            ),
+            (
+                "connections stay from night to noon",
+                with(Trouble::between(Kind::Sticky, 780, 1440)),
+            ),
+            ("full at 50% CPU", Day::with_one_thread()),
+            ("a fifth droplet gets too few connections (2 hours)", shared::few_connections()),
+            (
+                "the database serves 400 of 500 requests a second (3 hours)",
+                shared::full_database(30, 5),
+            ),
+            ("a third party is slow while traffic rises (2 hours)", shared::slow_third_party()),
+            ("1% of the requests fail in bursts", with(Trouble::always(Kind::Bursts(0.3)))),
         ];
-        println!("| {name} | {} |", outcomes.each_ref().map(cell).join(" | "));
-        // On a short day, the CPU may give a rule no reason to scale.
-        if day.minutes == good.minutes {
-            assert!(outcomes.iter().all(|outcome| !outcome.scalings.is_empty()), "{name}");
+
+        println!("| day | dropscale | without the forecast | Autoscale Pools | Kubernetes |");
+        println!("|---|---|---|---|---|");
+        for (name, day) in days {
+            let plain = Day { rule: Rule::Cpu, ..day.clone() };
+            let outcomes = [
+                run(&day),
+                run(&plain),
+                run_with(&plain, async |stage| follow(stage, pools()).await),
+                run_kubernetes(&day),
+            ];
+            println!("| {name} | {} |", outcomes.each_ref().map(cell).join(" | "));
+            // On a short day, the CPU may give a rule no reason to scale.
+            if day.minutes == good.minutes {
+                assert!(outcomes.iter().all(|outcome| !outcome.scalings.is_empty()), "{name}");
+            }
         }
     }
 }

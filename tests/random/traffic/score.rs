@@ -104,35 +104,6 @@ fn print_row(kind: &str, scores: &[Score]) {
     );
 }
 
-/// Prints the table of `docs/measurements.md`.
-#[test]
-#[ignore = "takes many minutes"]
-fn the_score_of_random_days() {
-    let scores: Mutex<BTreeMap<String, Vec<Score>>> = Mutex::default();
-    let faults = Mutex::new(Vec::new());
-    let play = |seed| {
-        for day in days_of(seed) {
-            let ignoring = Day { ignores_errors: true, ..day.clone() };
-            let outcomes = [run(&day), run(&ignoring), run_kubernetes(&day)];
-            faults
-                .lock()
-                .unwrap()
-                .extend(check(&day, &outcomes[0]).into_iter().map(|it| (seed, it)));
-            scores.lock().unwrap().entry(row_of(&day)).or_default().push(Score { seed, outcomes });
-        }
-    };
-    on_all_cores(chosen_seeds(), play);
-
-    println!(
-        "| kind of day | days | notifications | default | `scale_on_errors = false` | Kubernetes | most failures | highest bill |"
-    );
-    println!("|---|---|---|---|---|---|---|---|");
-    for (kind, scores) in scores.into_inner().unwrap() {
-        print_row(&kind, &scores);
-    }
-    assert_eq!(faults.into_inner().unwrap(), []);
-}
-
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Totals {
     days: usize,
@@ -192,5 +163,43 @@ fn no_kind_of_day_scores_clearly_worse_than_stored() {
             "{row}: {totals:?} instead of {:?}",
             stored[row]
         );
+    }
+}
+
+mod measurements {
+    use super::*;
+
+    /// Prints the table of `docs/measurements.md`.
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn the_score_of_random_days() {
+        let scores: Mutex<BTreeMap<String, Vec<Score>>> = Mutex::default();
+        let faults = Mutex::new(Vec::new());
+        let play = |seed| {
+            for day in days_of(seed) {
+                let ignoring = Day { ignores_errors: true, ..day.clone() };
+                let outcomes = [run(&day), run(&ignoring), run_kubernetes(&day)];
+                faults
+                    .lock()
+                    .unwrap()
+                    .extend(check(&day, &outcomes[0]).into_iter().map(|it| (seed, it)));
+                scores
+                    .lock()
+                    .unwrap()
+                    .entry(row_of(&day))
+                    .or_default()
+                    .push(Score { seed, outcomes });
+            }
+        };
+        on_all_cores(chosen_seeds(), play);
+
+        println!(
+            "| kind of day | days | notifications | default | `scale_on_errors = false` | Kubernetes | most failures | highest bill |"
+        );
+        println!("|---|---|---|---|---|---|---|---|");
+        for (kind, scores) in scores.into_inner().unwrap() {
+            print_row(&kind, &scores);
+        }
+        assert_eq!(faults.into_inner().unwrap(), []);
     }
 }

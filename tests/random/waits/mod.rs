@@ -57,12 +57,6 @@ fn the_laws_of_waiting_hold_on_random_days() {
 }
 
 #[test]
-#[ignore = "takes many minutes"]
-fn many_seeds_of_waits() {
-    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_waits");
-}
-
-#[test]
 fn each_law_of_waiting_can_fail() {
     let is_plain = |day: &Day| {
         let is_calm = day.fate == Fate::Works && day.deletion.is_none() && day.read_lag.is_zero();
@@ -97,4 +91,14 @@ fn each_law_of_waiting_can_fail() {
         life.attached_at_ms = life.booted_at_ms.map(|at_ms| at_ms + 91_000);
     };
     assert_eq!(broken_laws(&delay_clone), [4]);
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes many minutes"]
+    fn many_seeds_of_waits() {
+        try_seeds(chosen_seeds(), try_seed, "many_seeds_of_waits");
+    }
 }

@@ -320,12 +320,16 @@ fn the_report_on_the_api_says_which_kind_of_read_was_late() {
     assert_only_late("tags", ", tag = 'web'");
 }
 
-#[test]
-#[ignore = "waits a minute for the request limit"]
-fn the_report_on_the_api_tells_all_kinds_of_late_reads_apart() {
-    std::thread::scope(|scope| {
-        for (reads, _) in KINDS_OF_READS {
-            scope.spawn(move || assert_only_late(reads, ""));
-        }
-    });
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "waits a minute for the request limit"]
+    fn the_report_on_the_api_tells_all_kinds_of_late_reads_apart() {
+        std::thread::scope(|scope| {
+            for (reads, _) in KINDS_OF_READS {
+                scope.spawn(move || assert_only_late(reads, ""));
+            }
+        });
+    }
 }

@@ -1,7 +1,6 @@
-//! Clusters without a load balancer. `real` uses Redis and Prometheus.
+//! Clusters without a load balancer.
 
 pub mod commands;
 mod metrics;
-mod real;
 
 pub use crate::common::workers_configuration as configuration;

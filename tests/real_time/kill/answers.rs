@@ -68,31 +68,35 @@ fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     );
 }
 
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture any_wrong_answer`
-#[test]
-#[ignore = "a part is enough for each day"]
-fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
-    let all = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
-    let cases: Vec<WrongAnswer<'_>> = sample(23, all).collect();
-    cases::run_all("all wrong answers", 24, &cases, answer_and_recover);
-}
+mod nightly {
+    use super::*;
 
-/// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on. A
-/// rehearsal then tries to remove its clone for ten minutes.
-///
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture wrong_answers_that_take_long`
-#[test]
-#[ignore = "takes minutes, since a request has half a minute or more"]
-fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {
-    let slow = [
-        ApiFault::Hangs,
-        ApiFault::InvalidResponse,
-        ApiFault::Error(ApiError::new(500, "Unexpected server-side error")),
-        ApiFault::Error(ApiError::rate_limited(None)),
-    ];
-    let once = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &slow, Fault::Answer));
-    let always =
-        setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::AnswerAll));
-    let cases: Vec<WrongAnswer<'_>> = sample(41, once.chain(always)).collect();
-    cases::run_all("wrong answers that take long", 100, &cases, answer_and_recover);
+    /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture any_wrong_answer`
+    #[test]
+    #[ignore = "a part is enough for each day"]
+    fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
+        let all = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
+        let cases: Vec<WrongAnswer<'_>> = sample(23, all).collect();
+        cases::run_all("all wrong answers", 24, &cases, answer_and_recover);
+    }
+
+    /// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on. A
+    /// rehearsal then tries to remove its clone for ten minutes.
+    ///
+    /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture wrong_answers_that_take_long`
+    #[test]
+    #[ignore = "takes minutes, since a request has half a minute or more"]
+    fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {
+        let slow = [
+            ApiFault::Hangs,
+            ApiFault::InvalidResponse,
+            ApiFault::Error(ApiError::new(500, "Unexpected server-side error")),
+            ApiFault::Error(ApiError::rate_limited(None)),
+        ];
+        let once = setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &slow, Fault::Answer));
+        let always =
+            setup::ALL.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::AnswerAll));
+        let cases: Vec<WrongAnswer<'_>> = sample(41, once.chain(always)).collect();
+        cases::run_all("wrong answers that take long", 100, &cases, answer_and_recover);
+    }
 }

@@ -36,30 +36,35 @@ async fn take_back(harness: &Harness<'_>, changes: usize) {
     }
 }
 
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
-#[test]
-#[ignore = "needs the last release"]
-fn versions_finish_the_returning_clones_of_each_other() {
-    for (setup, version) in pairs([&BY_ID, &BY_TAG], [Version::Earlier, Version::This]) {
-        let mut has_stayed = Vec::new();
-        for changes in 0.. {
-            let mut harness = Harness::new(setup);
-            let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
-            runtime.unwrap().block_on(take_back(&harness, changes));
-            let was_killed = harness.is_cut_off();
-            harness.forget_control_loop();
+mod nightly {
+    use super::*;
 
-            harness.version = version;
-            assert_eq!(harness.finish(), Ok(()), "{version:?} after {changes} changes");
-            has_stayed
-                .push(harness.by_hand(|world| world.droplets().any(|it| it.name == "web002")));
-            if !was_killed {
-                break;
+    /// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
+    #[test]
+    #[ignore = "needs the last release"]
+    fn versions_finish_the_returning_clones_of_each_other() {
+        for (setup, version) in pairs([&BY_ID, &BY_TAG], [Version::Earlier, Version::This]) {
+            let mut has_stayed = Vec::new();
+            for changes in 0.. {
+                let mut harness = Harness::new(setup);
+                let runtime =
+                    Builder::new_current_thread().enable_time().start_paused(true).build();
+                runtime.unwrap().block_on(take_back(&harness, changes));
+                let was_killed = harness.is_cut_off();
+                harness.forget_control_loop();
+
+                harness.version = version;
+                assert_eq!(harness.finish(), Ok(()), "{version:?} after {changes} changes");
+                has_stayed
+                    .push(harness.by_hand(|world| world.droplets().any(|it| it.name == "web002")));
+                if !was_killed {
+                    break;
+                }
             }
+            println!("{version:?}, by tag: {}, the clone has stayed: {has_stayed:?}", setup.by_tag);
+            assert!(
+                has_stayed.is_sorted() && has_stayed.contains(&false) && has_stayed.contains(&true)
+            );
         }
-        println!("{version:?}, by tag: {}, the clone has stayed: {has_stayed:?}", setup.by_tag);
-        assert!(
-            has_stayed.is_sorted() && has_stayed.contains(&false) && has_stayed.contains(&true)
-        );
     }
 }

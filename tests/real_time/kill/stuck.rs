@@ -87,47 +87,6 @@ fn people_scale_beside_a_clone_whose_deletion_is_refused() {
     end_fault_and_finish(harness, Version::This, Version::This);
 }
 
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
-#[test]
-#[ignore = "needs the last release"]
-fn versions_finish_the_stuck_removals_of_each_other() {
-    for (first, second) in PAIRS {
-        let mut harness = Harness::new(&REMOVAL);
-        harness.version = first;
-        fail_to_remove(&harness);
-
-        harness.version = Version::This;
-        let exit = harness.run(&["up", "--yes"]);
-        assert_eq!(count_serving(&harness), 4, "beside the removal of {first:?}: {exit:?}");
-
-        push_against_maximum(&mut harness);
-        end_fault_and_finish(harness, first, second);
-    }
-}
-
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
-#[test]
-#[ignore = "needs the last release"]
-fn versions_finish_the_stuck_creations_of_each_other() {
-    for (first, second) in PAIRS {
-        for is_given_up in [false, true] {
-            let mut harness = Harness::new(&CREATION);
-            harness.version = first;
-            harness.start_fault(LastingFault::OneCreationHangs);
-            let exit = harness.run(&["auto"]);
-            assert_eq!(harness.by_hand(|world| world.hanging_droplets().len()), 1, "{exit:?}");
-
-            grow_beside_creation(&mut harness);
-            if is_given_up {
-                // Two rounds take more than the hour after which a creation is given up.
-                push_against_maximum(&mut harness);
-                push_against_maximum(&mut harness);
-            }
-            end_fault_and_finish(harness, first, second);
-        }
-    }
-}
-
 fn grow_beside_creation(harness: &mut Harness<'_>) {
     harness.version = Version::This;
     let mut exits = Vec::new();
@@ -137,4 +96,49 @@ fn grow_beside_creation(harness: &mut Harness<'_>) {
         exits.push(harness.run(&["auto"]));
     }
     assert_eq!(count_serving(harness), 4, "{exits:?}");
+}
+
+mod nightly {
+    use super::*;
+
+    /// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
+    #[test]
+    #[ignore = "needs the last release"]
+    fn versions_finish_the_stuck_removals_of_each_other() {
+        for (first, second) in PAIRS {
+            let mut harness = Harness::new(&REMOVAL);
+            harness.version = first;
+            fail_to_remove(&harness);
+
+            harness.version = Version::This;
+            let exit = harness.run(&["up", "--yes"]);
+            assert_eq!(count_serving(&harness), 4, "beside the removal of {first:?}: {exit:?}");
+
+            push_against_maximum(&mut harness);
+            end_fault_and_finish(harness, first, second);
+        }
+    }
+
+    /// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
+    #[test]
+    #[ignore = "needs the last release"]
+    fn versions_finish_the_stuck_creations_of_each_other() {
+        for (first, second) in PAIRS {
+            for is_given_up in [false, true] {
+                let mut harness = Harness::new(&CREATION);
+                harness.version = first;
+                harness.start_fault(LastingFault::OneCreationHangs);
+                let exit = harness.run(&["auto"]);
+                assert_eq!(harness.by_hand(|world| world.hanging_droplets().len()), 1, "{exit:?}");
+
+                grow_beside_creation(&mut harness);
+                if is_given_up {
+                    // Two rounds take more than the hour after which a creation is given up.
+                    push_against_maximum(&mut harness);
+                    push_against_maximum(&mut harness);
+                }
+                end_fault_and_finish(harness, first, second);
+            }
+        }
+    }
 }

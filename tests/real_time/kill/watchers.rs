@@ -187,16 +187,20 @@ fn two_watchers_of_one_cluster_never_operate_at_once() {
     watch_many(sample(4, 1..=4), 4, Version::This);
 }
 
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture two_hundred`
-#[test]
-#[ignore = "takes minutes"]
-fn two_watchers_never_operate_at_once_in_two_hundred_runs() {
-    watch_many(sample(21, 1..=200), 10, Version::This);
-}
+mod nightly {
+    use super::*;
 
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture last_release`
-#[test]
-#[ignore = "takes minutes, and needs the last release"]
-fn a_watcher_of_the_last_release_never_operates_at_once_with_this_one() {
-    watch_many(sample(21, 1..=200), 10, Version::Earlier);
+    /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored --nocapture two_hundred`
+    #[test]
+    #[ignore = "takes minutes"]
+    fn two_watchers_never_operate_at_once_in_two_hundred_runs() {
+        watch_many(sample(21, 1..=200), 10, Version::This);
+    }
+
+    /// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture last_release`
+    #[test]
+    #[ignore = "takes minutes, and needs the last release"]
+    fn a_watcher_of_the_last_release_never_operates_at_once_with_this_one() {
+        watch_many(sample(21, 1..=200), 10, Version::Earlier);
+    }
 }

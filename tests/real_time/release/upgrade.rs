@@ -14,24 +14,6 @@ type Launch = fn(&Path) -> Command;
 
 const CLONES: usize = 3;
 
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored each_other`
-#[test]
-#[ignore = "needs the last release"]
-fn versions_finish_the_releases_of_each_other() {
-    let orders: [(Launch, Launch); 2] = [(last_release, dropscale), (dropscale, last_release)];
-    for (first, second) in orders {
-        for started in 1..=CLONES {
-            let site = interrupt_release(first, Flaw::None, started);
-            finish_release(&site, second, 0);
-            assert_eq!(site.versions(), ["new"; CLONES]);
-        }
-
-        let site = interrupt_release(first, Flaw::Errors, 1);
-        finish_release(&site, second, 1);
-        assert_eq!(site.versions(), ["snap"; CLONES]);
-    }
-}
-
 /// Presses Ctrl-C as soon as this many clones of the new version exist.
 fn interrupt_release(launch: Launch, flaw: Flaw, started: usize) -> Site {
     let site = Site::new(CLONES.try_into().unwrap(), "max = 8\nrelease.min_requests = 10\n");
@@ -50,4 +32,26 @@ fn finish_release(site: &Site, launch: Launch, code: i32) {
     let ended = Running::start(site.command_of(launch, "deploy new --yes")).end();
     assert_eq!(ended.code, Some(code), "{}", ended.text);
     assert_eq!(site.api.members().len(), CLONES + 1, "{}", ended.text);
+}
+
+mod nightly {
+    use super::*;
+
+    /// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored each_other`
+    #[test]
+    #[ignore = "needs the last release"]
+    fn versions_finish_the_releases_of_each_other() {
+        let orders: [(Launch, Launch); 2] = [(last_release, dropscale), (dropscale, last_release)];
+        for (first, second) in orders {
+            for started in 1..=CLONES {
+                let site = interrupt_release(first, Flaw::None, started);
+                finish_release(&site, second, 0);
+                assert_eq!(site.versions(), ["new"; CLONES]);
+            }
+
+            let site = interrupt_release(first, Flaw::Errors, 1);
+            finish_release(&site, second, 1);
+            assert_eq!(site.versions(), ["snap"; CLONES]);
+        }
+    }
 }

@@ -289,7 +289,7 @@ fn the_secret_and_the_log_show_why_a_metric_fails() {
 }
 
 #[test]
-#[cfg_attr(not(has_curl), ignore = "needs curl")]
+#[ignore = "needs curl"]
 fn the_manuals_calls_work_as_printed() {
     let api = Api::new(1, 0.15);
     let (service, address) = start(&api);

@@ -127,12 +127,6 @@ fn autoscaling_continues(unread: Duration, clones: usize) {
 }
 
 #[test]
-#[ignore = "half a minute of real time: cargo test -- --ignored half_a_minute"]
-fn scaling_continues_while_the_terminal_does_not_read_for_half_a_minute() {
-    autoscaling_continues(Duration::from_secs(30), 2);
-}
-
-#[test]
 fn scaling_continues_while_the_terminal_does_not_read() {
     autoscaling_continues(Duration::from_secs(1), 1);
 }
@@ -279,32 +273,6 @@ fn operations_of_the_interface_are_in_the_journal_and_in_the_log() {
     assert!(evaluation["decision"]["rules"][0]["value"].as_f64().unwrap() > 0.8, "{evaluation:#?}");
 }
 
-#[test]
-#[ignore = "three minutes of real time: cargo test -- --ignored --nocapture impatient"]
-fn an_impatient_operator_gets_five_droplets_at_the_speed_of_the_real_cloud() {
-    let scenario =
-        Scenario::parse("description = 'real timings'\nworkload = { base = 60.0 }", "real")
-            .unwrap();
-    let cloud = Cloud { api: Api::of(&scenario), ..Cloud::new("2m") };
-    let (limits, _) = CONFIG.split_once("[clusters.web.timing]").unwrap();
-    let config = limits.replace("INTERVAL", "2m").replace("max = 6", "max = 9");
-    std::fs::write(cloud.home.path().join("config.toml"), config).unwrap();
-    let mut pty = cloud.start();
-    pty.expect("web001");
-
-    for (presses, total) in [("uuu", 5), ("uu", 7)] {
-        pty.keys(presses);
-        pty.expect(&format!("→  {total} "));
-        pty.keys("y");
-        let confirmed_at = Instant::now();
-        pty.wait_for("the requests", |_| cloud.api.droplets().len() == total);
-        println!("{total} droplets exist after {:.1?}", confirmed_at.elapsed());
-        assert!(!pty.text().contains("is serving"), "it has waited for the first ones");
-        pty.let_pass(Duration::from_secs(20).saturating_sub(confirmed_at.elapsed()));
-    }
-    pty.expect(" 7 serving ");
-}
-
 /// Confirms a command and quits in the same read. Returns what is left on the screen.
 fn confirm_and_quit(command: &str, cloud: &Cloud) -> String {
     let mut pty = cloud.start_with(&["--theme", "dark"]);
@@ -334,4 +302,40 @@ fn leaving_sends_a_confirmed_pause() {
 fn leaving_names_the_change_that_it_drops() {
     let text = confirm_and_quit("u", &Cloud::new("10s"));
     assert!(text.contains("Not started in web: scale-up"), "{text}");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "half a minute of real time: cargo test -- --ignored half_a_minute"]
+    fn scaling_continues_while_the_terminal_does_not_read_for_half_a_minute() {
+        autoscaling_continues(Duration::from_secs(30), 2);
+    }
+
+    #[test]
+    #[ignore = "three minutes of real time: cargo test -- --ignored --nocapture impatient"]
+    fn an_impatient_operator_gets_five_droplets_at_the_speed_of_the_real_cloud() {
+        let scenario =
+            Scenario::parse("description = 'real timings'\nworkload = { base = 60.0 }", "real")
+                .unwrap();
+        let cloud = Cloud { api: Api::of(&scenario), ..Cloud::new("2m") };
+        let (limits, _) = CONFIG.split_once("[clusters.web.timing]").unwrap();
+        let config = limits.replace("INTERVAL", "2m").replace("max = 6", "max = 9");
+        std::fs::write(cloud.home.path().join("config.toml"), config).unwrap();
+        let mut pty = cloud.start();
+        pty.expect("web001");
+
+        for (presses, total) in [("uuu", 5), ("uu", 7)] {
+            pty.keys(presses);
+            pty.expect(&format!("→  {total} "));
+            pty.keys("y");
+            let confirmed_at = Instant::now();
+            pty.wait_for("the requests", |_| cloud.api.droplets().len() == total);
+            println!("{total} droplets exist after {:.1?}", confirmed_at.elapsed());
+            assert!(!pty.text().contains("is serving"), "it has waited for the first ones");
+            pty.let_pass(Duration::from_secs(20).saturating_sub(confirmed_at.elapsed()));
+        }
+        pty.expect(" 7 serving ");
+    }
 }

@@ -24,17 +24,6 @@ fn nothing_is_written_when_nothing_changed() {
 }
 
 #[test]
-#[ignore = "ten seconds of real time: cargo test -- --ignored ten_seconds"]
-fn nothing_is_written_for_ten_seconds_when_nothing_changed() {
-    let (mut pty, _journal) = start(Role::Ageing);
-    pty.expect("web-base");
-    pty.repaint();
-    let bytes = pty.bytes();
-    std::thread::sleep(Duration::from_secs(10));
-    assert_eq!(pty.bytes(), bytes);
-}
-
-#[test]
 fn a_paused_display_writes_nothing() {
     let (mut pty, journal) = start(Role::Drifting);
     pause(&mut pty);
@@ -86,7 +75,7 @@ fn every_frame_is_complete() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "only Linux counts the writes of a thread")]
+#[cfg(target_os = "linux")]
 fn a_frame_is_one_write() {
     let (mut pty, _journal) = start(Role::Drifting);
     for (columns, rows) in [(300, 100), (80, 24), (500, 200)] {
@@ -161,10 +150,25 @@ fn any_size_is_drawn() {
     check_sizes(&mut pty, some.chain([(1, 1), (300, 100), (500, 3), (500, 200)]));
 }
 
-/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored every_single_size`
-#[test]
-#[ignore = "all 30,000 sizes take several minutes"]
-fn every_single_size_is_drawn() {
-    let (mut pty, _journal) = start(Role::Restless);
-    check_sizes(&mut pty, sample(13, pairs(1..=300, 1..=100)));
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "ten seconds of real time: cargo test -- --ignored ten_seconds"]
+    fn nothing_is_written_for_ten_seconds_when_nothing_changed() {
+        let (mut pty, _journal) = start(Role::Ageing);
+        pty.expect("web-base");
+        pty.repaint();
+        let bytes = pty.bytes();
+        std::thread::sleep(Duration::from_secs(10));
+        assert_eq!(pty.bytes(), bytes);
+    }
+
+    /// `DROPSCALE_TEST_CASES=all cargo test -- --ignored every_single_size`
+    #[test]
+    #[ignore = "all 30,000 sizes take several minutes"]
+    fn every_single_size_is_drawn() {
+        let (mut pty, _journal) = start(Role::Restless);
+        check_sizes(&mut pty, sample(13, pairs(1..=300, 1..=100)));
+    }
 }

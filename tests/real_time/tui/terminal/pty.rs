@@ -2,7 +2,7 @@
 
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -367,14 +367,19 @@ impl Pty {
     }
 
     /// Returns the number of write calls of the thread with this name. Only Linux counts them.
+    #[cfg(target_os = "linux")]
     pub fn writes_of(&self, thread: &str) -> usize {
         const NAME_BYTES_KEPT: usize = 15;
         let name = thread.get(..NAME_BYTES_KEPT).unwrap_or(thread);
         let read = |task: &Path, file| std::fs::read_to_string(task.join(file));
-        let has_name = |task: &PathBuf| read(task, "comm").is_ok_and(|comm| comm.trim() == name);
+        let has_name = |task: &Path| read(task, "comm").is_ok_and(|comm| comm.trim() == name);
 
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_pid())).unwrap();
-        let task = tasks.flatten().map(|task| task.path()).find(has_name).expect("no such thread");
+        let task = tasks
+            .flatten()
+            .map(|task| task.path())
+            .find(|task| has_name(task))
+            .expect("no such thread");
 
         let counters = read(&task, "io").unwrap();
         counters.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap().parse().unwrap()

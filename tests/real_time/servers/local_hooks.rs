@@ -19,7 +19,7 @@ fn fleet(options: &str) -> Fleet {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_hook_logs_in_with_a_key_that_is_only_in_the_agent() {
     let fleet = fleet("-o StrictHostKeyChecking=accept-new");
     let (socket, mut agent) = (fleet.path("agent"), Command::new("ssh-agent"));
@@ -46,7 +46,7 @@ fn a_hook_logs_in_with_a_key_that_is_only_in_the_agent() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_hook_that_asks_on_the_terminal_fails_at_once() {
     let fleet = fleet("");
     let mut terminal = fleet.in_terminal(&["up", "--yes"]);

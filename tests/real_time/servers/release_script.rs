@@ -5,8 +5,8 @@ use std::time::Duration;
 use dropscale::simulator::Flaw;
 
 use super::haproxy::{Proxy, TrafficClock};
-use super::site::{Ended, NAMES, Running, Site, TIMING};
 use crate::poll;
+use crate::release::site::{Ended, NAMES, Running, Site, TIMING};
 use crate::simulated_api::{Api, scenario};
 
 const POLICY: &str = "min = 2\nmax = 4\nscaling_interval = '10s'\nscale_down = { load = 0.3 }\n";
@@ -64,8 +64,7 @@ fn start_busy_site() -> (Site, Proxy, Running) {
 }
 
 #[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
-#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and haproxy"]
 fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
     let (site, proxy, _service) = start_busy_site();
 
@@ -86,8 +85,7 @@ fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
 }
 
 #[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
-#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and haproxy"]
 fn a_series_stops_at_an_update_that_passes_the_health_check_while_the_service_scales() {
     let (site, proxy, _service) = start_busy_site();
 
@@ -117,8 +115,7 @@ fn a_series_stops_at_an_update_that_passes_the_health_check_while_the_service_sc
 }
 
 #[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
-#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and haproxy"]
 fn a_version_that_hangs_in_its_second_batch_is_rolled_back_while_the_service_scales() {
     let (site, proxy, _service) = start_busy_site();
     let deploy = |name: &str, code| {

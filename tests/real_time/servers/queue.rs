@@ -13,8 +13,8 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::commands::{QUICK, program};
-use super::configuration;
+use crate::jobs::commands::{QUICK, program};
+use crate::jobs::configuration;
 use crate::simulated_api::Api;
 use crate::{poll, reserved_port};
 
@@ -204,8 +204,7 @@ impl Site {
 }
 
 #[test]
-#[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
-#[cfg_attr(has_queue, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs redis-server and prometheus"]
 fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
     let mut site = Site::new();
     let path = |name| site.home.path().join(name);
@@ -242,8 +241,7 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
 }
 
 #[test]
-#[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
-#[cfg_attr(has_queue, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs redis-server and prometheus"]
 fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheus_stops() {
     let mut site = Site::new();
     let jobs: Vec<String> = (0..JOBS).map(|job| job.to_string()).collect();

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use dropscale::simulator::{Flaw, SharedWorld};
 
+use super::fleet::Fleet;
 use super::haproxy::{Proxy, TrafficClock};
-use super::site::TIMING;
 use crate::poll;
+use crate::release::site::TIMING;
 use crate::simulated_api::{Api, scenario};
-use crate::ssh::fleet::Fleet;
 
 const RESTART: &str = "touch ~/down; sleep 0.3; rm ~/down; echo restarted";
 
@@ -38,8 +38,7 @@ fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
-#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux, sshd and haproxy"]
 fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
     let (fleet, proxy) = start(2);
     run(
@@ -56,7 +55,7 @@ fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[ignore = "needs Linux, sshd and haproxy"]
 fn a_plain_restart_loses_requests() {
     let (fleet, proxy) = start(1);
     run(&fleet, &["run", "--", RESTART], 0, "restarted");
@@ -64,8 +63,7 @@ fn a_plain_restart_loses_requests() {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
-#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux, sshd and haproxy"]
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses were server errors");
@@ -78,7 +76,7 @@ fn a_version_with_a_fifth_of_errors_is_taken_back() {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[ignore = "needs Linux, sshd and haproxy"]
 fn a_rolling_command_keeps_the_minimum_and_stops_at_the_first_failure() {
     let (fleet, proxy) = start(2);
     run(
@@ -132,8 +130,7 @@ fn update_the_base_droplet(clones: u32, has_service: bool) {
 }
 
 #[test]
-#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
-#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux, sshd and haproxy"]
 fn an_update_of_the_base_droplet_only_reaches_users_through_the_canary() {
     for (clones, has_service) in [(0, false), (0, true), (3, false), (3, true)] {
         update_the_base_droplet(clones, has_service);

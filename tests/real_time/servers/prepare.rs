@@ -16,7 +16,7 @@ fn fleet(script: &str) -> Fleet {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn its_output_is_only_in_the_journal() {
     let fleet = fleet(r"printf 'fetching\nwith hunter2\033[2J\n'; echo 'no such tag' >&2; exit 4");
     let (code, out, err) = fleet.run(&["up", "--yes", "-v"]);
@@ -38,8 +38,7 @@ fn its_output_is_only_in_the_journal() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn it_is_repeated_after_a_kill() {
     let fleet = fleet("echo run >> ~/runs; [ ! -p ~/pipe ] || cat ~/pipe");
     let pipe = fleet.pipe("later/pipe");

@@ -48,11 +48,7 @@ fn requests(count: usize, seconds_ago: i64, target: &str, status: u16) -> String
 }
 
 #[test]
-#[cfg_attr(
-    not(has_web_servers),
-    ignore = "needs Linux, sshd, haproxy, nginx, apache2, caddy and logrotate"
-)]
-#[cfg_attr(has_web_servers, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux, sshd, haproxy, nginx, apache2, caddy and logrotate"]
 fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
     let fleet = stock_fleet(3);
     let mut servers = WebServers::start(&fleet);
@@ -119,7 +115,7 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_period_is_found_in_a_long_log_and_its_rotated_part() {
     let fleet = stock_fleet(0);
     let rotated = requests(3000, 7200, "/old", 500) + &requests(400, 60, "/a?key=secret", 200);
@@ -132,8 +128,7 @@ fn the_period_is_found_in_a_long_log_and_its_rotated_part() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn stock_logs_are_only_read_for_a_summary_without_a_source() {
     let fleet = stock_fleet(0);
     fleet.write("base/log/nginx/access.log", &requests(3, 1, "/a", 200));
@@ -151,8 +146,7 @@ fn stock_logs_are_only_read_for_a_summary_without_a_source() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn silent_unreachable_and_forbidden_logs_are_named_and_never_zero() {
     let fleet = quiet_fleet(3);
     fleet.write("base/app.log", &requests(5, 1, "/a", 200));
@@ -171,8 +165,7 @@ fn silent_unreachable_and_forbidden_logs_are_named_and_never_zero() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_tab_follows_the_stock_logs_and_counts_each_line_once() {
     let fleet = stock_fleet(0);
     let log = "base/log/nginx/access.log";
@@ -189,8 +182,7 @@ fn the_tab_follows_the_stock_logs_and_counts_each_line_once() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn with_sticky_sessions_one_visitor_may_be_the_cause() {
     let mut fleet = quiet_fleet(1);
     fleet.write("base/app.log", &requests(20, 1, "/a", 200));
@@ -210,8 +202,7 @@ fn with_sticky_sessions_one_visitor_may_be_the_cause() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_rotated_log_that_is_not_read_shortens_the_period() {
     let fleet = stock_fleet(0);
     fleet.write("base/log/nginx/access.log.2.gz", "older requests");
@@ -228,8 +219,7 @@ fn a_rotated_log_that_is_not_read_shortens_the_period() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_log_that_begins_inside_the_period_says_from_when_it_is_known() {
     let fleet = stock_fleet(0);
     let is_noted = |flags: &[&str]| {
@@ -251,8 +241,7 @@ fn a_log_that_begins_inside_the_period_says_from_when_it_is_known() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_log_that_lacks_the_requests_of_the_load_balancer_says_so_first() {
     let mut fleet = without_setting(Fleet::start(0));
     fleet.write("base/log/nginx/access.log", &requests(3, 1, "/.env", 404));
@@ -277,8 +266,7 @@ fn a_log_that_lacks_the_requests_of_the_load_balancer_says_so_first() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn all_current_logs_in_a_folder_are_read_once_and_nothing_else() {
     let fleet = stock_fleet(0);
     fs::create_dir(fleet.path("base/log/nginx/my shop")).unwrap();

@@ -15,12 +15,11 @@ use std::{fs, thread};
 use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 
+use super::find_server;
 use crate::commands::program;
 use crate::poll;
 use crate::simulated_api::{Api, scenario};
 use crate::tui::terminal::pty::Pty;
-
-const SSHD: &str = env!("DROPSCALE_PATH_sshd");
 
 /// The server of droplets that are created later.
 pub const LATER: &str = "later";
@@ -59,7 +58,8 @@ impl Fleet {
     }
 
     pub fn serving(api: Api) -> Self {
-        assert!(Path::new(SSHD).exists(), "sshd is missing");
+        // Fails on the thread of the test, and not only at the first connection.
+        find_server("sshd");
         // As root, `sshd` needs the folder that its service creates.
         if rustix::process::geteuid().is_root() {
             fs::create_dir_all("/run/sshd").unwrap();
@@ -259,7 +259,7 @@ impl Connections {
     fn accept(&mut self, name: &str, home: &Path, stream: TcpStream) {
         let socket = || OwnedFd::from(stream.try_clone().unwrap());
         let sshd = (!home.join("hangs").exists()).then(|| {
-            let mut sshd = Command::new(SSHD);
+            let mut sshd = Command::new(find_server("sshd"));
             sshd.args(["-i", "-e", "-f"]).arg(home.join("sshd_config"));
             if fs::remove_file(home.join("refuses_once")).is_ok() {
                 sshd.args(["-o", "AuthorizedKeysFile=none"]);

@@ -17,7 +17,7 @@ fn restricted() -> Fleet {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_key_delivers_samples_and_runs_nothing_else() {
     let fleet = restricted();
     let (code, out, err) = fleet.run(&["top", "-o", "json"]);
@@ -27,7 +27,7 @@ fn the_key_delivers_samples_and_runs_nothing_else() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_service_says_when_its_key_is_refused() {
     let fleet = restricted();
     fleet.refuse_key("base");
@@ -37,22 +37,26 @@ fn the_service_says_when_its_key_is_refused() {
         .expect("the fast path cannot read enough droplets over SSH");
 }
 
-#[test]
-#[ignore = "keeps all processors busy for 40 seconds"]
-fn full_processors_double_the_cluster() {
-    let fleet = restricted();
-    let spin = || {
-        Command::new("sh")
-            .args(["-c", "while kill -0 $PPID; do :; done"])
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap()
-    };
-    let spinners: Vec<_> =
-        (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
-    let mut service = fleet.spawn(&["auto", "--watch", "--every", "20s"]);
-    service.expect("2 → 4: live CPU");
-    for mut spinner in spinners {
-        spinner.kill().and_then(|()| spinner.wait()).unwrap();
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "keeps all processors busy for 40 seconds"]
+    fn full_processors_double_the_cluster() {
+        let fleet = restricted();
+        let spin = || {
+            Command::new("sh")
+                .args(["-c", "while kill -0 $PPID; do :; done"])
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap()
+        };
+        let spinners: Vec<_> =
+            (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
+        let mut service = fleet.spawn(&["auto", "--watch", "--every", "20s"]);
+        service.expect("2 → 4: live CPU");
+        for mut spinner in spinners {
+            spinner.kill().and_then(|()| spinner.wait()).unwrap();
+        }
     }
 }

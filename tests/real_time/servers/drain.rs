@@ -59,7 +59,7 @@ fn was_asked(fleet: &Fleet, words: &str) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
     for options in sample(2, [key_options(), ""]) {
         let fleet = workers(options, "true");
@@ -73,7 +73,7 @@ fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_worker_is_never_idle_without_proof() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
     let cases = [
@@ -98,8 +98,7 @@ fn a_worker_is_never_idle_without_proof() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_dispatcher_runs_nothing_that_a_request_adds() {
     let fleet = workers(
         &key_options().replace("'systemctl is-active worker'", r#"\"echo 'it''s' ok!\""#),
@@ -139,8 +138,7 @@ fn the_dispatcher_runs_nothing_that_a_request_adds() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_tries_the_key_without_stopping_the_worker() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
     let cases = [(key_options(), 0), ("", 0), (&without_entry, 1), (RELEASED_PROBE, 2)];
@@ -159,8 +157,7 @@ fn the_doctor_tries_the_key_without_stopping_the_worker() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_notes_a_database_on_the_base_droplet() {
     let fleet = workers("", "true");
     // A process has the name of its script.

@@ -7,7 +7,7 @@ use super::fleet::{Fleet, Running};
 use crate::poll;
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_file_alone_takes_the_same_route_as_dropscale() {
     let fleet = Fleet::start(1);
     // The jump host is reached through another one, and the key has a space in its path.
@@ -44,7 +44,7 @@ fn the_file_alone_takes_the_same_route_as_dropscale() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn two_files_of_known_hosts_stay_two_whatever_their_names_are() {
     let fleet = Fleet::start(0);
     let [first, second] = ["known hosts", "the team's hosts"].map(|name| fleet.path(name));
@@ -57,7 +57,7 @@ fn two_files_of_known_hosts_stay_two_whatever_their_names_are() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn an_agent_with_many_keys_gets_advice_that_works() {
     let fleet = Fleet::start(0);
     let socket = fleet.path("agent");

@@ -100,8 +100,7 @@ impl Workers {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, &format!("{PREPARE}\nclone.prepare_timeout = '15s'"));
@@ -136,7 +135,7 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_busy_worker_is_not_idle_because_printenv_fails() {
     for key in sample(2, [Key::Unrestricted, Key::Dispatcher]) {
         let workers = Workers::start(1, key, "");
@@ -151,7 +150,7 @@ fn a_busy_worker_is_not_idle_because_printenv_fails() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_dispatcher_runs_a_request_of_the_last_release_without_printenv() {
     let workers = Workers::start(0, Key::Dispatcher, "");
     workers.0.write_program("base/printenv", "exit 1");
@@ -174,8 +173,7 @@ fn the_dispatcher_runs_a_request_of_the_last_release_without_printenv() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_names_the_risk_of_the_released_dispatcher() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, PREPARE);
@@ -196,8 +194,7 @@ fn the_doctor_names_the_risk_of_the_released_dispatcher() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_clone_that_refuses_the_key_once_serves_soon() {
     for_each_key(|key| {
         let workers =
@@ -209,8 +206,7 @@ fn a_clone_that_refuses_the_key_once_serves_soon() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn hooks_wait_for_cloud_init() {
     for (settings, hook) in [(PREPARE, "prepare"), (CHECK, "check")] {
         for key in [Key::Unrestricted, Key::Dispatcher] {
@@ -227,8 +223,7 @@ fn hooks_wait_for_cloud_init() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_preparation_is_repeated_after_a_lost_connection() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, PREPARE);
@@ -248,8 +243,7 @@ fn a_preparation_is_repeated_after_a_lost_connection() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_dropped_connection_rejects_no_release() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, CHECK);
@@ -268,7 +262,7 @@ fn a_dropped_connection_rejects_no_release() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn what_ssh_says_is_not_the_output_of_a_command() {
     let workers = Workers::start(0, Key::Unrestricted, "");
     // Without a shared connection, `ssh` itself reports the loss. Its output is copied, which shows
@@ -297,8 +291,7 @@ fn what_ssh_says_is_not_the_output_of_a_command() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_recording_follows_a_new_user_and_pauses_no_hook() {
     for_each_key(|key| {
         let settings = format!("{CHECK}\nrecord = true");
@@ -318,8 +311,7 @@ fn the_recording_follows_a_new_user_and_pauses_no_hook() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_worker_that_never_passes_its_check_has_final_logs() {
     let workers = Workers::start(
         0,

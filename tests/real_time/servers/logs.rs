@@ -17,7 +17,7 @@ fn append(fleet: &Fleet, name: &str, text: &str) {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn files_in_different_time_zones_are_merged_by_utc() {
     let fleet = Fleet::start(1);
     let line = |seconds, hours, text| {
@@ -61,7 +61,7 @@ fn files_in_different_time_zones_are_merged_by_utc() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_journal_that_the_user_may_not_read_is_reported() {
     let fleet = Fleet::start(1);
     let at = Timestamp::now().as_microsecond().to_string();
@@ -81,8 +81,7 @@ fn a_journal_that_the_user_may_not_read_is_reported() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join() {
     let fleet = Fleet::start(19);
     fleet.hang("web001");
@@ -124,7 +123,7 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
     let fleet = Fleet::start(0);
     assert!(
@@ -147,8 +146,7 @@ fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_interface_shows_the_configured_logs() {
     let fleet = Fleet::start(2);
     fleet.refuse_key("web002");
@@ -166,7 +164,7 @@ fn the_interface_shows_the_configured_logs() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_program_may_log_in_another_zone_than_its_droplet() {
     let fleet = Fleet::start(0);
     for hours in [-6, 9] {
@@ -183,7 +181,7 @@ fn a_program_may_log_in_another_zone_than_its_droplet() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
     let fleet = Fleet::start(0);
     fleet.write("base/day-0.log.gz", "garbage\n");
@@ -198,7 +196,7 @@ fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
     let fleet = Fleet::start(0);
     let line = |seconds| {
@@ -227,7 +225,7 @@ fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_journal_that_fails_is_no_success() {
     let fleet = Fleet::start(0);
     fleet.write_program(
@@ -239,7 +237,7 @@ fn a_journal_that_fails_is_no_success() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn more_droplets_are_followed_than_the_soft_limit_of_open_files_allows() {
     let fleet = Fleet::start(7);
     for name in fleet.api.droplets() {
@@ -254,7 +252,7 @@ fn more_droplets_are_followed_than_the_soft_limit_of_open_files_allows() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_search_finds_an_id_after_a_long_stack_trace() {
     let fleet = Fleet::start(0);
     let entry = json!({

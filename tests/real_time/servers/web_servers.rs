@@ -11,6 +11,7 @@ use std::{fs, thread};
 
 use jiff::Timestamp;
 
+use super::find_server;
 use super::fleet::Fleet;
 use crate::{poll, reserved_port};
 
@@ -101,7 +102,7 @@ impl<'a> WebServers<'a> {
         let config = self.fleet.path("logrotate.conf");
         fs::set_permissions(&config, fs::Permissions::from_mode(0o600)).unwrap();
 
-        let mut logrotate = Command::new(env!("DROPSCALE_PATH_logrotate"));
+        let mut logrotate = Command::new(find_server("logrotate"));
         logrotate.args(["--force", "--state"]).arg(self.fleet.path("logrotate.state")).arg(config);
         assert!(logrotate.status().unwrap().success());
     }
@@ -124,7 +125,7 @@ impl<'a> WebServers<'a> {
                }}
              }}"
         );
-        self.run(env!("DROPSCALE_PATH_nginx"), &["-c"], &config);
+        self.run("nginx", &["-c"], &config);
         let socket = format!("{home}/http");
         self.wait_until_listening(|| UnixStream::connect(&socket).is_ok());
         socket
@@ -151,7 +152,7 @@ impl<'a> WebServers<'a> {
             ProxyPass / http://{application}/
             "#
         );
-        self.run(env!("DROPSCALE_PATH_apache2"), &["-X", "-f"], &config);
+        self.run("apache2", &["-X", "-f"], &config);
         self.wait_until_listening(|| TcpStream::connect(address).is_ok());
         address.to_string()
     }
@@ -164,11 +165,7 @@ impl<'a> WebServers<'a> {
              log {{\noutput file {home}/log/caddy/access.json\n}}\nreverse_proxy {application}\n}}\n",
             address.port()
         );
-        self.run(
-            env!("DROPSCALE_PATH_caddy"),
-            &["run", "--adapter", "caddyfile", "--config"],
-            &config,
-        );
+        self.run("caddy", &["run", "--adapter", "caddyfile", "--config"], &config);
         self.wait_until_listening(|| TcpStream::connect(address).is_ok());
         address.to_string()
     }
@@ -188,14 +185,14 @@ impl<'a> WebServers<'a> {
             )
             .unwrap();
         }
-        self.run(env!("DROPSCALE_PATH_haproxy"), &["-db", "-f"], &config);
+        self.run("haproxy", &["-db", "-f"], &config);
         self.wait_until_listening(|| UnixStream::connect(&front).is_ok());
     }
 
     fn run(&mut self, program: &str, flags: &[&str], config: &str) {
         let file = format!("server-{}.conf", self.processes.len());
         self.fleet.write(&file, config);
-        let mut server = Command::new(program);
+        let mut server = Command::new(find_server(program));
         // Caddy keeps its state in these folders.
         server.envs(
             ["XDG_CONFIG_HOME", "XDG_DATA_HOME"].map(|name| (name, self.fleet.path("servers"))),

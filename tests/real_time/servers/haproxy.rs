@@ -19,7 +19,6 @@ use dropscale::cloud::Clock;
 use dropscale::simulator::{SharedWorld, Traffic, World};
 use jiff::Timestamp;
 
-const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
 const SERVERS: usize = 16;
 const HANG: Duration = Duration::from_millis(50);
 const MOST_REQUESTS: usize = 20_000;
@@ -109,7 +108,7 @@ impl Proxy {
         std::fs::write(folder.join("haproxy.cfg"), config).unwrap();
         let front = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = front.local_addr().unwrap();
-        let child = Command::new(HAPROXY)
+        let child = Command::new(super::find_server("haproxy"))
             .arg("-f")
             .arg(folder.join("haproxy.cfg"))
             .stdin(OwnedFd::from(front))

@@ -3,8 +3,8 @@
 use dropscale::simulator::{Flaw, SharedWorld};
 
 use super::haproxy::{Proxy, TrafficClock};
-use super::site::{NAMES, Site, TIMING};
 use crate::poll;
+use crate::release::site::{NAMES, Site, TIMING};
 use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
@@ -27,8 +27,7 @@ fn assert_none_failed(proxy: Proxy) {
 }
 
 #[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
-#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and haproxy"]
 fn a_release_loses_no_request_when_the_traffic_fills_its_new_droplets() {
     let (site, proxy) = start(5, 0.5);
     let set_load = |factor| site.api.world.with(|world| world.set_load_factor(factor));
@@ -46,7 +45,7 @@ fn a_release_loses_no_request_when_the_traffic_fills_its_new_droplets() {
 }
 
 #[test]
-#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[ignore = "needs Linux and haproxy"]
 fn reboots_that_would_overload_the_rest_lose_no_request() {
     for (droplets, load) in sample(2, [(2, 0.59), (3, 0.75)]) {
         let (site, proxy) = start(droplets, load);

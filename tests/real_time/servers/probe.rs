@@ -20,7 +20,7 @@ fn read_with(probe: &str, fleet: &Fleet) -> Value {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_probe_of_the_released_version_keeps_working() {
     let droplet = read_with(include_str!("../../released/4f3f7fc/probe.sh"), &Fleet::start(0));
     assert!(
@@ -31,7 +31,7 @@ fn the_probe_of_the_released_version_keeps_working() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_disk_is_odd_if_it_is_read_only_but_should_not_be() {
     let fleet = Fleet::start(0);
     let mounts = [
@@ -91,7 +91,7 @@ fn a_disk_is_odd_if_it_is_read_only_but_should_not_be() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn pages_that_processes_share_count_once() {
     let folder = tempfile::tempdir().unwrap();
     symlink("/bin/sh", folder.path().join("twelve-forks")).unwrap();

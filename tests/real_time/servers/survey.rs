@@ -34,7 +34,7 @@ fn unprepared_droplet() -> Fleet {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_script_stops_for_a_database_uploads_or_an_open_page() {
     let fleet = unprepared_droplet();
     for (facts, evidence) in [
@@ -58,7 +58,7 @@ fn a_script_stops_for_a_database_uploads_or_an_open_page() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_dry_run_shows_the_whole_survey_and_says_that_init_would_stop() {
     let fleet = unprepared_droplet();
     let (code, out, err) = fleet.run(&["init", "--ssh", "--dry-run", "-o", "json"]);
@@ -71,7 +71,7 @@ fn a_dry_run_shows_the_whole_survey_and_says_that_init_would_stop() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn other_findings_only_warn_a_script() {
     let fleet = unprepared_droplet();
     answer(&fleet, "web-1", &format!("{STATELESS}files 3 3 session 33 /var/lib/php/sessions"));
@@ -81,7 +81,7 @@ fn other_findings_only_warn_a_script() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn yes_accepts_the_survey_unless_the_api_is_on_loopback() {
     let fleet = unprepared_droplet();
     let (code, _, err) = fleet.run(&["init", "--yes", "--dry-run"]);
@@ -101,7 +101,7 @@ fn yes_accepts_the_survey_unless_the_api_is_on_loopback() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_login_that_fails_does_not_stop_a_script() {
     let fleet = unprepared_droplet();
     fleet.refuse_key("web-1");
@@ -114,7 +114,7 @@ fn a_login_that_fails_does_not_stop_a_script() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_fails_for_a_database_that_is_written_on_a_clone_or_an_open_page() {
     let fleet = Fleet::start(1);
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
@@ -132,7 +132,7 @@ fn the_doctor_fails_for_a_database_that_is_written_on_a_clone_or_an_open_page() 
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_finding_makes_stopping_the_default() {
     let fleet = unprepared_droplet();
     let (code, shown) = type_into(&fleet.command(&["init", "--ssh"]), "\n\n\n");
@@ -142,7 +142,7 @@ fn a_finding_makes_stopping_the_default() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_missing_login_is_named() {
     let fleet = unprepared_droplet();
     let (_, shown) = type_into(&fleet.command(&["init", "--dry-run"]), "\n\n\n\n");
@@ -156,7 +156,7 @@ fn a_missing_login_is_named() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_surveys_the_base_droplet_and_one_clone() {
     let fleet = Fleet::start(2);
     answer(&fleet, "base", UNPREPARED);
@@ -195,7 +195,7 @@ fn reports_the_pull(fleet: &Fleet) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn newer_code_is_reported_unless_a_hook_fetches_it() {
     let fleet = cluster_after_a_pull();
     assert!(reports_the_pull(&fleet));
@@ -206,8 +206,7 @@ fn newer_code_is_reported_unless_a_hook_fetches_it() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn newer_code_is_compared_with_the_last_release_if_that_came_from_the_base_droplet() {
     let fleet = cluster_after_a_pull();
     let own = fleet.api.world.with(|world| world.add_snapshot("own", Flaw::None));
@@ -243,7 +242,7 @@ fn sudo_calls(fleet: &Fleet, droplet: &str) -> String {
 const PERMITTING_SUDO: &str = "shift; USER_ID=0 exec \"$@\"";
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn sudo_only_runs_with_its_flag_and_never_for_root() {
     let fleet = unprepared_droplet();
     install_sudo(&fleet, "web-1", PERMITTING_SUDO);
@@ -260,7 +259,7 @@ fn sudo_only_runs_with_its_flag_and_never_for_root() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_sudo_that_wants_a_password_is_named_and_leaves_the_survey_of_a_user() {
     let fleet = unprepared_droplet();
     install_sudo(&fleet, "web-1", "echo 'sudo: a password is required' >&2; exit 1");
@@ -278,8 +277,7 @@ fn a_sudo_that_wants_a_password_is_named_and_leaves_the_survey_of_a_user() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_uses_sudo_on_both_droplets() {
     let fleet = Fleet::start(1);
     for droplet in ["base", "web001"] {
@@ -293,7 +291,7 @@ fn the_doctor_uses_sudo_on_both_droplets() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_user_that_an_image_asks_for_is_proposed() {
     let greeting = r#"command="echo 'Please login as the user \"fedora\" rather than the user \"root\".';echo;exit 142" "#;
     let fleet = unprepared_droplet();
@@ -308,7 +306,7 @@ fn the_user_that_an_image_asks_for_is_proposed() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_flag_chooses_the_user_and_a_refused_login_is_not_repeated() {
     let fleet = unprepared_droplet();
     fleet.write("config.toml", "ssh_user = 'no-such-user'\n");
@@ -325,7 +323,7 @@ const CONNECTED: &str = "user 0\nconnections 10.116.0.9 5432 5";
 const THROTTLED: &str = "site 1 default\nsite-limit-error 1 limit_req /etc/nginx/nginx.conf";
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn init_notes_the_database_connections_of_the_chosen_maximum() {
     let fleet = unprepared_droplet();
     answer(&fleet, "web-1", CONNECTED);
@@ -338,7 +336,7 @@ fn init_notes_the_database_connections_of_the_chosen_maximum() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn the_doctor_notes_connections_and_rate_limits_once_and_keeps_its_exit_code() {
     let fleet = Fleet::start(1);
     for droplet in ["base", "web001"] {

@@ -8,8 +8,7 @@ use serde_json::Value;
 use super::fleet::{Fleet, LATER};
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     let fleet = Fleet::start(19);
     fleet.hang("web004");
@@ -44,7 +43,7 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_key_that_runs_another_command_is_no_success() {
     let fleet = Fleet::start(1);
     fleet.restrict_key("web001", r#"restrict,command="echo dropscale-ready; exit 0" "#);
@@ -54,7 +53,7 @@ fn a_key_that_runs_another_command_is_no_success() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn at_most_eight_connections_start_at_once() {
     let fleet = Fleet::start(11);
     fleet.api.droplets().iter().for_each(|name| fleet.hang(name));
@@ -67,7 +66,7 @@ fn at_most_eight_connections_start_at_once() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_command_that_floods_or_hangs_is_limited() {
     let fleet = Fleet::start(0);
     let (code, out, _) = fleet.run(&["run", "-o", "json", "--", "yes | head -c 1000000"]);
@@ -90,8 +89,7 @@ fn a_command_that_floods_or_hangs_is_limited() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_lost_connection_and_ctrl_c_are_reported() {
     let fleet = Fleet::start(1);
     for (name, expected) in [("base", "base: connection lost"), ("web001", "web001: interrupted")] {
@@ -112,7 +110,7 @@ fn a_lost_connection_and_ctrl_c_are_reported() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn nothing_runs_on_guests_or_without_permission() {
     let fleet = Fleet::start(1);
     let guest = fleet.api.id("web001");
@@ -134,7 +132,7 @@ fn nothing_runs_on_guests_or_without_permission() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn host_keys_are_kept_by_id_and_always_checked() {
     let fleet = Fleet::start(1);
     fleet.configure("web001", "StrictHostKeyChecking yes");
@@ -157,7 +155,7 @@ fn host_keys_are_kept_by_id_and_always_checked() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_shell_opens_on_the_sickest_droplet() {
     let fleet = Fleet::start(3);
     let sick = fleet.api.id("web002");
@@ -172,7 +170,7 @@ fn a_shell_opens_on_the_sickest_droplet() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn input_reaches_every_droplet_or_nothing_runs() {
     let fleet = Fleet::start(1);
     let text = "a line\n".repeat(100_000);
@@ -189,7 +187,7 @@ fn input_reaches_every_droplet_or_nothing_runs() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn a_rolling_command_takes_nothing_out_of_an_overloaded_cluster() {
     let fleet = Fleet::of(&crate::simulated_api::scenario(1, 0.99));
     let (code, out, err) = fleet.run(&["run", "--rolling", "--", "false"]);

@@ -8,10 +8,10 @@ use dropscale::simulator::Flaw;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use super::fleet::{Fleet, LATER};
 use crate::launcher;
 use crate::poll;
 use crate::simulated_api::scenario;
-use crate::ssh::fleet::{Fleet, LATER};
 
 /// Takes the place of `awk` in the probe. All droplets are this machine, so their real programs
 /// would be the same.
@@ -63,8 +63,7 @@ fn remove_as_failed(fleet: &Fleet, name: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_last_lines() {
     let fleet = with_a_runaway();
     fleet.write(
@@ -100,7 +99,7 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn an_alert_names_the_program() {
     let fleet = with_a_runaway();
     let alerts = fleet.pipe("alerts");
@@ -127,8 +126,7 @@ fn an_alert_names_the_program() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_settings_limit_the_days_and_the_size() {
     let fleet = Fleet::start(2);
     configure(&fleet, "max = 30", "max = 30\nrecord = true");
@@ -153,8 +151,7 @@ fn the_settings_limit_the_days_and_the_size() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_rejected_release_prints_its_errors_only_if_asked() {
     let mut account = scenario(1, 0.4);
     account.snapshot.time = Duration::ZERO;
@@ -181,8 +178,7 @@ fn a_rejected_release_prints_its_errors_only_if_asked() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clone_is_left_alone() {
     let fleet = Fleet::start(4);
     configure(&fleet, "logs.files = ['~/*.log']", "logs.command = 'yes endless'\nrecord = true");
@@ -197,8 +193,7 @@ fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clo
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_restricted_key_gives_final_logs_only_with_its_entry() {
     let fleet = Fleet::start(3);
     configure(&fleet, "max = 30", "record = true");
@@ -216,45 +211,7 @@ fn the_restricted_key_gives_final_logs_only_with_its_entry() {
 }
 
 #[test]
-#[ignore = "keeps a processor busy for a quarter of a minute"]
-fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
-    let fleet = Fleet::start(2);
-    configure(
-        &fleet,
-        "max = 30",
-        "max = 4\nmin = 3\ntarget.cpu = 90\nscaling_interval = '10s'\nreplace_unhealthy_after = \
-         '60s'\nrecord = true",
-    );
-    for name in ["base", "web001", LATER] {
-        fleet
-            .write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
-    }
-    fleet.write("web002/app.log", "ERROR out of memory\n");
-    let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
-    let id = fleet.api.id("web002");
-    fleet.api.world.with(|world| world.set_unhealthy(id, true));
-    service.expect("web002 fails");
-    std::os::unix::fs::symlink("/bin/sh", fleet.path("convert")).unwrap();
-    let mut busy = std::process::Command::new(fleet.path("convert"))
-        .args(["-c", "while kill -0 $PPID; do :; done"])
-        .spawn()
-        .unwrap();
-    service.expect("web002: convert");
-    for text in ["is serving", "web002 was removed"] {
-        service.expect(text);
-    }
-    drop(service);
-    busy.kill().and_then(|()| busy.wait()).unwrap();
-    let mut pty = fleet.in_terminal(&["--read-only"]);
-    pty.expect("web001");
-    pty.keys("e");
-    pty.expect("ERROR out of memory");
-    pty.expect("│ convert ");
-}
-
-#[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn keep_logs_says_why_nothing_was_kept() {
     let fleet = Fleet::start(1);
     configure(&fleet, "[clusters.web]", "journal = false\n[clusters.web]\nclone.prepare = 'false'");
@@ -281,8 +238,7 @@ fn keep_logs_says_why_nothing_was_kept() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn a_command_keeps_the_logs_of_a_canary_that_the_service_removes() {
     let fleet = Fleet::start(1);
     let settings = format!(
@@ -311,4 +267,47 @@ fn a_command_keeps_the_logs_of_a_canary_that_the_service_removes() {
     signal(Signal::CONT);
     deploy.expect("next was rejected");
     deploy.expect("ERROR no such column");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "keeps a processor busy for a quarter of a minute"]
+    fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
+        let fleet = Fleet::start(2);
+        configure(
+            &fleet,
+            "max = 30",
+            "max = 4\nmin = 3\ntarget.cpu = 90\nscaling_interval = '10s'\nreplace_unhealthy_after = \
+             '60s'\nrecord = true",
+        );
+        for name in ["base", "web001", LATER] {
+            fleet.write_program(
+                &format!("{name}/grep"),
+                r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#,
+            );
+        }
+        fleet.write("web002/app.log", "ERROR out of memory\n");
+        let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+        let id = fleet.api.id("web002");
+        fleet.api.world.with(|world| world.set_unhealthy(id, true));
+        service.expect("web002 fails");
+        std::os::unix::fs::symlink("/bin/sh", fleet.path("convert")).unwrap();
+        let mut busy = std::process::Command::new(fleet.path("convert"))
+            .args(["-c", "while kill -0 $PPID; do :; done"])
+            .spawn()
+            .unwrap();
+        service.expect("web002: convert");
+        for text in ["is serving", "web002 was removed"] {
+            service.expect(text);
+        }
+        drop(service);
+        busy.kill().and_then(|()| busy.wait()).unwrap();
+        let mut pty = fleet.in_terminal(&["--read-only"]);
+        pty.expect("web001");
+        pty.keys("e");
+        pty.expect("ERROR out of memory");
+        pty.expect("│ convert ");
+    }
 }

@@ -32,10 +32,7 @@ fn memory_percent() -> f64 {
 }
 
 #[test]
-#[cfg_attr(
-    not(all(has_sshd, has_awks)),
-    ignore = "needs Linux, sshd, gawk, mawk, busybox and free"
-)]
+#[ignore = "needs Linux, sshd, gawk, mawk, busybox and free"]
 fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
     let fleet = Fleet::start(2);
     for (name, program, arguments) in
@@ -83,7 +80,7 @@ fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn droplets_that_cannot_be_read_are_unknown_and_say_why() {
     let fleet = Fleet::start(6);
     fleet.hang("web001");
@@ -112,7 +109,7 @@ fn droplets_that_cannot_be_read_are_unknown_and_say_why() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() {
     let fleet = Fleet::start(1);
     let pipe = fleet.path("base/alive");
@@ -146,8 +143,7 @@ fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() 
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+#[ignore = "needs Linux and sshd"]
 fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
     let fleet = Fleet::start(2);
     fleet.refuse_key("web002");
@@ -171,7 +167,7 @@ fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
 }
 
 #[test]
-#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[ignore = "needs Linux and sshd"]
 fn in_a_terminal_top_opens_the_page_and_does_not_scale() {
     let fleet = Fleet::start(0);
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
