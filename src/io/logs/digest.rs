@@ -38,8 +38,12 @@ impl ParsedBatch {
         const MAX_LINES: usize = 10_000;
 
         let LogBatch { lines, mut notices, pending, left_out } = batch;
-        let complete_since_s = notices.iter().filter_map(|(_, it)| it.complete_since_s()).max();
-        notices.retain(|(_, notice)| notice.complete_since_s().is_none());
+        let mut complete_since_s = None;
+        notices.retain(|(_, notice)| {
+            let LogNotice::CompleteSince(second) = notice else { return true };
+            complete_since_s = complete_since_s.max(Some(*second));
+            false
+        });
 
         let count = lines.len().div_ceil(MAX_LINES).max(1);
         let parse = move |line| ParsedLine { facts: read_facts(&line, &rules), line };

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use jiff::Timestamp;
-
 use super::MAX_LINES_PER_SECOND;
 use crate::io::ssh::SshError;
 use crate::util::amount::plural;
@@ -19,6 +17,8 @@ pub enum LogNotice {
     JournalDenied,
     /// A message of the program that reads the log.
     Message(String),
+    /// The droplet's message about a file or a folder that the user may not read.
+    FileDenied(String),
     /// The program that reads the log has ended with this exit code.
     Exited(i32),
     /// The period has more lines than were read. The number is how many were read.
@@ -27,36 +27,13 @@ pub enum LogNotice {
     Skipped(usize),
     /// The droplet has left the cluster.
     Removed,
+    /// Tells the summary that lines are missing before this second since 1970.
+    CompleteSince(i64),
+    /// Tells the summary that a log begins at this second since 1970, and has no older file.
+    BeginsAt(i64),
 }
 
-/// The prefix of an internal message for the summary, like `BEGINS_AT`. Users never see either.
-/// They are messages because a new variant would change the public `LogNotice` type.
-const COMPLETE_SINCE: &str = "the log is complete since second ";
-const BEGINS_AT: &str = "the log begins at second ";
-
 impl LogNotice {
-    /// Tells the summary that lines are missing before this second since 1970.
-    pub(super) fn complete_since(second: i64) -> Self {
-        Self::Message(format!("{COMPLETE_SINCE}{second}"))
-    }
-
-    /// Returns the second of a notice from [`Self::complete_since`].
-    pub(super) fn complete_since_s(&self) -> Option<i64> {
-        let Self::Message(text) = self else { return None };
-        text.strip_prefix(COMPLETE_SINCE)?.parse().ok()
-    }
-
-    /// Tells the summary that a log begins at this second since 1970, and has no older file.
-    pub(super) fn begins_at(second: i64) -> Self {
-        Self::Message(format!("{BEGINS_AT}{second}"))
-    }
-
-    /// Returns the time of a notice from [`Self::begins_at`].
-    pub(super) fn beginning(&self) -> Option<Timestamp> {
-        let Self::Message(text) = self else { return None };
-        Timestamp::from_second(text.strip_prefix(BEGINS_AT)?.parse().ok()?).ok()
-    }
-
     /// Returns true if the log could not be read.
     pub fn is_failure(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::JournalDenied | Self::Exited(1..))
@@ -71,7 +48,7 @@ impl fmt::Display for LogNotice {
             Self::JournalDenied => f.write_str(
                 "cannot read the systemd journal. Add the SSH user to the group systemd-journal",
             ),
-            Self::Message(text) => f.write_str(text),
+            Self::Message(text) | Self::FileDenied(text) => f.write_str(text),
             Self::Exited(0) => f.write_str("the log command has finished"),
             Self::Exited(code) => write!(f, "cannot read the log (exit code {code})"),
             Self::Truncated(lines) => {
@@ -85,6 +62,8 @@ impl fmt::Display for LogNotice {
                 )
             }
             Self::Removed => f.write_str("removed, so its logs are gone"),
+            Self::CompleteSince(second) => write!(f, "the log is complete since second {second}"),
+            Self::BeginsAt(second) => write!(f, "the log begins at second {second}"),
         }
     }
 }

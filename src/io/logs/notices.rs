@@ -36,7 +36,9 @@ pub struct Notices {
 
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
-        if let Some(at) = notice.beginning() {
+        if let LogNotice::BeginsAt(second) = notice
+            && let Ok(at) = Timestamp::from_second(second)
+        {
             self.beginnings.insert(origin.id, at);
             return;
         }
@@ -55,7 +57,7 @@ impl Notices {
         }
         self.keep_newest(MAX_REMOVED, |_, notice| *notice == LogNotice::Removed);
         self.keep_newest(MAX_MESSAGES, |other, notice| {
-            other.id == id && matches!(notice, LogNotice::Message(_)) && !is_file_denied(notice)
+            other.id == id && matches!(notice, LogNotice::Message(_))
         });
     }
 
@@ -71,8 +73,11 @@ impl Notices {
     /// Returns true if a droplet may have logged requests in the period that were not read.
     pub fn lacks_lines(&self, id: DropletId) -> bool {
         self.all.iter().any(|(origin, notice)| {
-            let is_gap = matches!(notice, LogNotice::Unreachable(_) | LogNotice::Skipped(_));
-            origin.id == id && (is_gap || is_file_denied(notice))
+            let is_gap = matches!(
+                notice,
+                LogNotice::Unreachable(_) | LogNotice::Skipped(_) | LogNotice::FileDenied(_)
+            );
+            origin.id == id && is_gap
         })
     }
 
@@ -109,9 +114,7 @@ impl Notices {
 
 fn is_replaced(old: &LogNotice, new: &LogNotice) -> bool {
     match (old, new) {
-        (LogNotice::Message(_), LogNotice::Message(_)) => {
-            old == new || (is_file_denied(old) && is_file_denied(new))
-        }
+        (LogNotice::Message(_), LogNotice::Message(_)) => old == new,
         _ => discriminant(old) == discriminant(new),
     }
 }
@@ -132,24 +135,20 @@ fn are_alike(notice: &LogNotice, other: &LogNotice) -> bool {
     notice == other || matches!((notice, other), (LogNotice::Skipped(_), LogNotice::Skipped(_)))
 }
 
-/// Recognises the message of `tail`, or of the script, about a file that the user may not read.
-fn is_file_denied(notice: &LogNotice) -> bool {
-    matches!(notice, LogNotice::Message(text) if text.ends_with(": Permission denied"))
-}
-
 fn remedy(notice: &LogNotice) -> &'static str {
     match notice {
         LogNotice::Skipped(_) => ". dropscale logs --summary counts them",
-        _ if is_file_denied(notice) => ". Add the SSH user to the file's group, usually adm",
+        LogNotice::FileDenied(_) => ". Add the SSH user to the file's group, usually adm",
         _ => "",
     }
 }
 
 fn level(notice: &LogNotice) -> Level {
-    if notice.is_failure() || is_file_denied(notice) {
+    if notice.is_failure() {
         return Level::Error;
     }
     match notice {
+        LogNotice::FileDenied(_) => Level::Error,
         LogNotice::Removed | LogNotice::Truncated(_) => Level::Info,
         _ => Level::Warning,
     }

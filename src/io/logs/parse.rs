@@ -147,7 +147,7 @@ impl LineParser {
 
         match &self.source {
             LogSource::Journal(_) if text == JOURNAL_DENIED => Err(LogNotice::JournalDenied),
-            LogSource::Journal(_) => self.parse_journal(text).ok_or_else(|| message(text)),
+            LogSource::Journal(_) => self.parse_journal(text).ok_or_else(|| parse_complaint(text)),
             LogSource::Files(_) => self.parse_tail_output(text),
             LogSource::Command(_) => Ok(vec![self.parse_text(None, text)]),
         }
@@ -160,7 +160,7 @@ impl LineParser {
 
     fn parse_tail_output(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
         if text.starts_with("tail: ") {
-            return Err(message(text));
+            return Err(parse_complaint(text));
         }
         if let Some(heading) = text.strip_prefix(FILE_HEADING)
             && let Some(path) = heading.strip_suffix(" <==")
@@ -187,7 +187,7 @@ impl LineParser {
                     return Ok(vec![self.parse_text(Some(path), text)]);
                 }
             }
-            "note" if is_for_summary || is_before_first_file => return Err(message(value)),
+            "note" if is_for_summary || is_before_first_file => return Err(parse_complaint(value)),
             "cut" if is_for_summary => self.cut_log = Some(value.to_owned()),
             "complete" | "begins" if is_for_summary => {
                 if let Some((second, log)) = value.split_once(' ')
@@ -373,6 +373,15 @@ fn request_time(line: &str) -> Option<Timestamp> {
     let at = find_time_after('[', line)?;
     let request = read_request(line)?;
     (request.has_server_format || request.has_custom_format).then_some(at)
+}
+
+/// Parses what a program on the droplet has printed instead of a line of the log.
+fn parse_complaint(text: &str) -> LogNotice {
+    let text = printable(text);
+    if text.ends_with(": Permission denied") {
+        return LogNotice::FileDenied(text);
+    }
+    LogNotice::Message(text)
 }
 
 pub fn message(text: &str) -> LogNotice {

@@ -140,14 +140,14 @@ impl PastLines {
             && let Some(first) = self.lines.first()
         {
             // The cut can be in the middle of a second.
-            sink.notify(LogNotice::complete_since(first.at.as_second() + 1)).await;
+            sink.notify(LogNotice::CompleteSince(first.at.as_second() + 1)).await;
             self.lines.append(&mut self.spared);
         }
         for cut in cuts.iter().filter(|cut| cut.is_of_main_log(&self.lines)) {
             if !cut.is_beginning {
-                sink.notify(LogNotice::complete_since(cut.complete_since_s)).await;
+                sink.notify(LogNotice::CompleteSince(cut.complete_since_s)).await;
             } else if !cut.has_predecessor(&self.lines) {
-                sink.notify(LogNotice::begins_at(cut.complete_since_s)).await;
+                sink.notify(LogNotice::BeginsAt(cut.complete_since_s)).await;
             }
         }
 
@@ -227,7 +227,7 @@ mod tests {
     async fn a_busy_web_server_shortens_the_period_but_not_the_journal() {
         let mut sources = ["nginx/access.log"; 9];
         sources[0] = "shop";
-        let notices = vec![LogNotice::Truncated(2), LogNotice::complete_since(9)];
+        let notices = vec![LogNotice::Truncated(2), LogNotice::CompleteSince(9)];
         assert_eq!(read(&sources, &[], 2).await, (notices, vec![1, 8, 9]));
     }
 
@@ -246,7 +246,7 @@ mod tests {
             let cut = Cut { log: log.to_owned(), complete_since_s: 3, is_beginning: false };
             assert_eq!(
                 read(&sources, &[cut], 100).await.0,
-                vec![LogNotice::complete_since(3); count]
+                vec![LogNotice::CompleteSince(3); count]
             );
         }
     }
@@ -258,7 +258,7 @@ mod tests {
         {
             let sources = [earlier, "nginx/access.log", "nginx/access.log"];
             let cut = Cut { log: sources[1].to_owned(), complete_since_s: 2, is_beginning: true };
-            assert_eq!(read(&sources, &[cut], 100).await.0, vec![LogNotice::begins_at(2); count]);
+            assert_eq!(read(&sources, &[cut], 100).await.0, vec![LogNotice::BeginsAt(2); count]);
         }
     }
 }
