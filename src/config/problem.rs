@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use crate::util::sort::Sort;
-
 /// A place in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
@@ -81,7 +79,7 @@ pub struct ConfigErrors(Vec<ConfigError>);
 
 impl ConfigErrors {
     pub(super) fn new(mut problems: Vec<ConfigError>) -> Self {
-        problems.stable_sort();
+        problems.sort();
         problems.dedup();
         Self(problems)
     }

@@ -8,7 +8,6 @@ pub(crate) mod input;
 pub(crate) mod message;
 pub(crate) mod month;
 pub(crate) mod sandbox;
-pub(crate) mod sort;
 pub(crate) mod suggest;
 pub(crate) mod text;
 pub(crate) mod toml_text;

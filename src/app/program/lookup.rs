@@ -10,7 +10,6 @@ use crate::config::Environment;
 use crate::control::observe::{Gap, MetricSelection};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
-use crate::util::sort::Sort;
 use crate::util::suggest::did_you_mean;
 
 /// What a command line asks for. Without a configuration, `--cluster` takes the place of the
@@ -195,7 +194,7 @@ pub fn choose_droplet<'a>(
 
     let mut named: Vec<&Droplet> = droplets.filter(|droplet| droplet.name == wanted).collect();
     // A droplet can be in two clusters.
-    named.stable_sort_by_key(|droplet| droplet.id);
+    named.sort_by_key(|droplet| droplet.id);
     named.dedup_by_key(|droplet| droplet.id);
     if named.len() < 2 {
         return Ok(named.pop());

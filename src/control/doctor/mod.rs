@@ -57,7 +57,6 @@ pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::{Level, Notice, ProblemList};
-use crate::util::sort::Sort;
 
 /// What a problem is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -190,6 +189,6 @@ pub(crate) fn diagnose_with(
     found.extend(clones::check(facts));
     found.extend(limits::check(facts));
     found.extend(targets::check(facts));
-    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
     found
 }

@@ -6,7 +6,6 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use super::{Record, file};
-use crate::util::sort::Sort;
 
 /// The start of each line.
 const LINE_START: &str = "{\"journal\":";
@@ -33,7 +32,7 @@ pub fn read(folder: &Path) -> io::Result<Contents> {
             Err(error) => return Err(error),
         }
     }
-    contents.records.stable_sort_by_key(|record| record.at);
+    contents.records.sort_by_key(|record| record.at);
     Ok(contents)
 }
 

@@ -7,8 +7,6 @@ use std::hash::Hasher;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::util::sort::Sort;
-
 /// The folder of recordings within the state folder. `v1` is the version of the format.
 const FOLDER: &str = "recording/v1";
 
@@ -127,7 +125,7 @@ pub fn find(
     let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
     let mut files: Vec<RecordedFile> =
         all.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect();
-    files.stable_sort_by(|left, right| (left.hour, &left.run).cmp(&(right.hour, &right.run)));
+    files.sort_by(|left, right| (left.hour, &left.run).cmp(&(right.hour, &right.run)));
     Ok(files)
 }
 
@@ -140,7 +138,7 @@ pub fn prune(
     room_bytes: u64,
 ) -> io::Result<()> {
     let mut files: Vec<RecordedFile> = list(folder)?.collect();
-    files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
+    files.sort_by_key(|file| std::cmp::Reverse(file.hour));
 
     let mut total_bytes = room_bytes;
     for file in files {

@@ -15,7 +15,6 @@ use super::owner::OwnDroplets;
 use crate::control::journal::Record;
 use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
 use crate::model::cluster::{Member, Metric, Sample, Series};
-use crate::util::sort::Sort;
 
 /// The length above which a line counts as damaged, which limits the memory for reading it.
 const MAX_LINE_BYTES: u64 = 1 << 20;
@@ -166,7 +165,7 @@ impl RecordedPeriod {
     /// processes reported the same event, only the first report is returned.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
-        all.stable_sort_by_key(|(_, event)| event.at);
+        all.sort_by_key(|(_, event)| event.at);
 
         let mut distinct = Vec::<DistinctEvent>::new();
         let mut last_by_text = BTreeMap::<&str, usize>::new();

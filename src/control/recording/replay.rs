@@ -10,7 +10,6 @@ use super::entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent, Recorde
 use super::{RecordedPeriod, traffic};
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
-use crate::util::sort::Sort;
 
 /// How long a recorded sample stays valid. Charts of long periods ask for times that lie between
 /// the recorded samples.
@@ -82,7 +81,7 @@ impl Playback {
     /// Arranges a recording for display, together with the metrics that the API still has.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
         let mut final_logs = recording.last_words.clone();
-        final_logs.stable_sort_by_key(|logs| logs.at);
+        final_logs.sort_by_key(|logs| logs.at);
 
         let lanes = lanes(recording);
         let has_absent = lanes.iter().any(|lane| lane.gone_by.is_some() || lane.was_outside());
@@ -178,7 +177,7 @@ fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
     }
 
     let mut lanes: Vec<Lane> = lanes.into_values().collect();
-    lanes.stable_sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
+    lanes.sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
     lanes
 }
 

@@ -10,7 +10,6 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 use crate::model::release::Rollout;
-use crate::util::sort::Sort;
 
 /// How many releases the cluster's history has.
 const KEPT_RECORDS: usize = 20;
@@ -217,7 +216,7 @@ async fn delete_attached_last(
     work: &DropletWork<'_>,
     mut tags: Vec<&AccountTag>,
 ) -> Result<(), OperationError> {
-    tags.stable_sort_by_key(|tag| tag.is_attached);
+    tags.sort_by_key(|tag| tag.is_attached);
     for tag in tags {
         work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
     }

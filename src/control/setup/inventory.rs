@@ -7,7 +7,6 @@ use crate::io::cloud::{Cloud, Result};
 use crate::model::cluster::{
     Droplet, DropletId, Image, LoadBalancer, Membership, SERVING, owning_cluster, power_on_tag,
 };
-use crate::util::sort::Sort;
 
 /// The droplets, load balancers and snapshots of an account.
 #[derive(Debug, Clone, Default)]
@@ -55,10 +54,10 @@ impl Inventory {
         )
         .await?;
 
-        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        droplets.sort_by_key(|droplet| (droplet.created_at, droplet.id));
         let (global, load_balancers) =
             load_balancers.into_iter().partition(LoadBalancer::is_global);
-        snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
+        snapshots.sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
         let at = cloud.clock().now();
         Ok((Self { droplets, load_balancers, snapshots, pool_members, at }, global))
     }

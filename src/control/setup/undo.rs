@@ -16,7 +16,6 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 /// Why the tags are not removed, or not all of them.
 #[derive(Debug, thiserror::Error)]
@@ -252,7 +251,7 @@ fn member_ids(observation: &Observation) -> BTreeSet<DropletId> {
 /// Sorts unused tags first, then those that mark droplets as clones. After an interrupted removal,
 /// no old record may look current, and no clone may remain without the record of its version.
 fn sort_for_removal(tags: &mut [TagSummary], spec: &ClusterSpec) {
-    tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
+    tags.sort_by_cached_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
 }
 
 /// Returns true if a tag shows that another cluster has the same prefix.

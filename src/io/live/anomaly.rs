@@ -10,7 +10,6 @@ use super::{
 };
 use crate::model::cluster::{DropletId, Role, format_duration};
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
-use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
@@ -136,7 +135,7 @@ pub fn find_anomalies(
             found.push((track.member.droplet.id, anomaly));
         }
     }
-    found.stable_sort_by_key(|(_, anomaly)| !anomaly.is_severe());
+    found.sort_by_key(|(_, anomaly)| !anomaly.is_severe());
     found
 }
 

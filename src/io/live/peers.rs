@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::{Gauge, LiveSample};
-use crate::util::sort::Sort;
 
 /// A number by which droplets are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +51,7 @@ impl<'a> Peers<'a> {
     fn sorted_values(&self, measure: Measure<'a>) -> Vec<f64> {
         let mut values: Vec<f64> =
             self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
-        values.stable_sort_by(f64::total_cmp);
+        values.sort_by(f64::total_cmp);
         values
     }
 }

@@ -1,12 +1,12 @@
 //! Sums programs over droplets, and finds those that only some of them run.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use super::{LiveSample, ProgramUsage, Timeline};
 use crate::model::cluster::{Member, Role, short_list};
-use crate::util::sort::Sort;
 
 /// How long a program must run before it counts as extra. A younger one may be a short job.
 const MIN_EXTRA_AGE_S: f64 = 5.0;
@@ -65,9 +65,7 @@ pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTota
             .collect();
         totals.push(ProgramTotal::new(name, &hosts, boot_time));
     }
-    totals.stable_sort_by(|left, right| {
-        right.rank().partial_cmp(&left.rank()).unwrap_or(std::cmp::Ordering::Equal)
-    });
+    totals.sort_by(|left, right| right.compare_rank(left));
     totals
 }
 
@@ -103,14 +101,17 @@ impl<'a> ProgramTotal<'a> {
         }
     }
 
-    fn rank(&self) -> (bool, f64, f64) {
+    fn compare_rank(&self, other: &Self) -> Ordering {
+        let by_difference = self.differs_notably().cmp(&other.differs_notably());
+        let by_cpu =
+            self.cpu_percent.round_ties_even().total_cmp(&other.cpu_percent.round_ties_even());
+        by_difference.then(by_cpu).then(self.memory_bytes.total_cmp(&other.memory_bytes))
+    }
+
+    fn differs_notably(&self) -> bool {
         let is_notable = self.cpu_percent >= NOTABLE_CPU_PERCENT
             || self.memory_bytes / self.droplets.len() as f64 >= NOTABLE_BYTES;
-        (
-            is_notable && self.difference.is_some(),
-            self.cpu_percent.round_ties_even(),
-            self.memory_bytes,
-        )
+        is_notable && self.difference.is_some()
     }
 }
 

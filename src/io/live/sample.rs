@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::model::cluster::{Metric, Unit};
-use crate::util::sort::Sort;
 
 /// The time between two lists of programs. Listing them costs more than the other metrics, and a
 /// list that changes every second is hard to read.
@@ -182,7 +181,7 @@ impl Scan {
         mut programs: Vec<ProgramUsage>,
         previous: Option<&Self>,
     ) -> Self {
-        programs.stable_sort_by(|left, right| {
+        programs.sort_by(|left, right| {
             let busiest_first = right.cpu_percent.total_cmp(&left.cpu_percent);
             busiest_first.then(right.memory_kib.cmp(&left.memory_kib))
         });

@@ -13,7 +13,6 @@ use super::LiveSample;
 use crate::io::cloud::Clock;
 use crate::io::ssh::{SshError, Streams};
 use crate::model::cluster::{Droplet, DropletId, Member, Outliers};
-use crate::util::sort::Sort;
 
 /// How long a batch waits for the droplets' responses. Later ones are part of the next batch.
 const RESPONSE_TIME: Duration = Duration::from_millis(300);
@@ -113,7 +112,7 @@ impl Sampler {
         outliers: &Outliers,
     ) {
         let mut members: Vec<&Member> = members.into_iter().collect();
-        members.stable_sort_by_key(|member| {
+        members.sort_by_cached_key(|member| {
             let id = member.droplet.id;
             let urgency = urgent.iter().position(|other| *other == id).unwrap_or(usize::MAX);
             (urgency, outliers.rank(member), !self.streams.contains(id))

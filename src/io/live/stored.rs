@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
-use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 /// How many programs are stored: the busiest by CPU, and then the largest of the others.
@@ -136,7 +135,7 @@ fn restore_scan((length_s, age_s, cores, programs): StoredScan, second: i64) -> 
 fn store_programs(sample: &LiveSample) -> Vec<StoredProgram> {
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if let Some(others) = programs.get_mut(BUSIEST..) {
-        others.stable_sort_by_key(|program| std::cmp::Reverse(program.certain_memory_kib()));
+        others.sort_by_key(|program| std::cmp::Reverse(program.certain_memory_kib()));
     }
     programs.into_iter().take(BUSIEST + LARGEST).map(store_program).collect()
 }

@@ -10,7 +10,6 @@ use jiff::Timestamp;
 use super::{LogNotice, LogOrigin, MAX_DROPLETS};
 use crate::model::cluster::{DropletId, short_list};
 use crate::model::findings::Level;
-use crate::util::sort::Sort;
 
 /// How many removed droplets keep their notice. They would pile up while the page is open for days.
 const MAX_REMOVED: usize = 3;
@@ -107,7 +106,7 @@ impl Notices {
                 groups.push(Group { notice: notice.clone(), names: vec![&origin.name] });
             }
         }
-        groups.stable_sort_by_key(|group| Reverse(level(&group.notice)));
+        groups.sort_by_key(|group| Reverse(level(&group.notice)));
         groups
     }
 }

@@ -7,7 +7,6 @@ use super::parse::message;
 use super::script::past_lines_to_read;
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink};
 use crate::model::cluster::LogSource;
-use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
 const ERRORS_ARE_CUT: &str = "only the newest lines of the error logs were read";
@@ -156,7 +155,7 @@ impl PastLines {
             sink.notify(message(ERRORS_ARE_CUT)).await;
         }
         self.lines.append(&mut self.errors);
-        self.lines.stable_sort_by_key(|line| line.at);
+        self.lines.sort_by_key(|line| line.at);
         sink.send(LogReport::Past(self.lines)).await;
     }
 }
@@ -166,7 +165,7 @@ fn max_error_lines(query: &LogQuery) -> usize {
 }
 
 fn drain_oldest(lines: &mut Vec<LogLine>, kept: usize) -> Drain<'_, LogLine> {
-    lines.stable_sort_by_key(|line| line.at);
+    lines.sort_by_key(|line| line.at);
     lines.drain(..lines.len().saturating_sub(kept))
 }
 

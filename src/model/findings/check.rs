@@ -9,7 +9,6 @@ use super::{Finding, FindingKind, release};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, elapsed};
 use crate::model::policy::{ErrorLevel, Limits, Policy};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
-use crate::util::sort::Sort;
 
 /// How long after its end a release is the first suspect for server errors.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
@@ -34,7 +33,7 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     }
 
     mark_detached_together(&mut findings, observation, spec);
-    findings.stable_sort_by_key(|finding| Reverse(finding.level()));
+    findings.sort_by_key(|finding| Reverse(finding.level()));
     findings
 }
 

@@ -13,7 +13,6 @@ use super::{
 };
 use crate::model::policy::evidence::diagnosis::Basis;
 use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
-use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
 #[derive(Debug, Clone, Default)]
@@ -73,14 +72,14 @@ impl ProblemList {
         {
             list.problems.push(Notice::of_cause(cause));
         }
-        list.problems.stable_sort_by_key(position);
+        list.problems.sort_by_key(position);
         list
     }
 
     /// Adds the problems of certificates, which are read apart from the control loop.
     pub fn with_certificates(mut self, certificates: &[Notice]) -> Self {
         self.problems.extend_from_slice(certificates);
-        self.problems.stable_sort_by_key(position);
+        self.problems.sort_by_key(position);
         self
     }
 

@@ -8,7 +8,6 @@ use super::Outcome;
 use super::counted::DropletLog;
 use super::names::NameId;
 use super::tally::Field;
-use crate::util::sort::Sort;
 
 /// How many requests a log needs to be compared with others. Fewer can agree by chance.
 const MIN_REQUESTS: usize = 20;
@@ -92,7 +91,7 @@ fn find_pairs(droplet: &DropletLog, sizes: &BTreeMap<NameId, LogSize>) -> Vec<(N
         let sighting = Sighting { second: record.second, path_hash: request.path_hash, has_failed };
         sightings.push((sighting, record.name(Field::Log)));
     }
-    sightings.stable_sort();
+    sightings.sort();
 
     let mut agreeing = BTreeMap::<(NameId, NameId), usize>::new();
     for alike in sightings.chunk_by(|a, b| a.0 == b.0) {

@@ -4,8 +4,6 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::mem;
 
-use crate::util::sort::Sort;
-
 pub type NameId = u16;
 
 /// Stands for a name that the log lacks, or that was too rare to keep.
@@ -65,7 +63,7 @@ impl Names {
     pub fn forget_rare(&mut self, weights: &[usize]) -> Vec<NameId> {
         let old = mem::take(self);
         let mut kept: Vec<usize> = (1..old.count()).filter(|index| weights[*index] > 0).collect();
-        kept.stable_sort_by_key(|index| Reverse((weights[*index], *index)));
+        kept.sort_by_key(|index| Reverse((weights[*index], *index)));
         kept.truncate(MAX_NAMES / 4);
 
         let mut new_ids = vec![UNNAMED; old.count()];

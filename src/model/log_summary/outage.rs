@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use jiff::Timestamp;
 
 use super::{Period, is_notable};
-use crate::util::sort::Sort;
 
 /// How many times the median distance failures may be apart and still belong to an outage.
 const TIMES_THE_USUAL_DISTANCE: usize = 4;
@@ -30,7 +29,7 @@ pub(super) struct Outage {
 
 impl Outage {
     pub fn find(mut attempts: Vec<Attempt>) -> Option<Self> {
-        attempts.stable_sort_by_key(|attempt| attempt.second);
+        attempts.sort_by_key(|attempt| attempt.second);
         // Distances are counted in requests, because a busy site has stray errors in each second.
         let failed: Vec<usize> =
             (0..attempts.len()).filter(|it| attempts[*it].has_failed).collect();

@@ -5,7 +5,6 @@ use super::counted::{Counted, DropletLog};
 use super::fold::{BROWSERS, NO_AGENT};
 use super::tally::Field;
 use super::{MIN_FAILURES, MIN_RATIO, RequestFacts, is_notable};
-use crate::util::sort::Sort;
 
 /// Says whether a request went wrong, or `None` if that is unknown.
 pub(super) type Judge<'a> = &'a dyn Fn(RequestFacts) -> Option<bool>;
@@ -87,7 +86,7 @@ pub(super) fn find_outliers<'a>(counted: &'a Counted, judge: Judge) -> Vec<&'a D
     if suspects.iter().all(|(_, share)| share.is_none()) {
         return Vec::new();
     }
-    suspects.stable_sort_by(|(_, a), (_, b)| b.unwrap_or(0.0).total_cmp(&a.unwrap_or(0.0)));
+    suspects.sort_by(|(_, a), (_, b)| b.unwrap_or(0.0).total_cmp(&a.unwrap_or(0.0)));
 
     let mut others = Breakdown::empty(counted);
     let mut cleared = Vec::new();

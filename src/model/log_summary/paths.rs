@@ -9,7 +9,6 @@ use std::collections::HashMap;
 use super::fold::MAX_SEGMENTS;
 use super::names::{NameId, Names, UNNAMED};
 use super::tally::{Field, Record};
-use crate::util::sort::Sort;
 
 /// How many rare values a path segment needs below one prefix to be replaced by `*`.
 const MANY_VALUES: usize = 40;
@@ -157,6 +156,6 @@ fn busy_values<'a>(values: &HashMap<&'a str, Usage>) -> Vec<&'a str> {
             busy.push(*value);
         }
     }
-    busy.stable_sort();
+    busy.sort_unstable();
     busy
 }

@@ -9,7 +9,6 @@ use super::slowness::Percentile;
 use super::tally::{Field, Record};
 use super::{Counts, Period, Place, RequestFacts, RowKey, Summary, Table, fold};
 use crate::model::cluster::elapsed;
-use crate::util::sort::Sort;
 use crate::util::text::group_digits;
 
 const MAX_ROWS: usize = 100;
@@ -231,7 +230,7 @@ impl<'a> Scope<'a> {
             row.started_at = if row.may_predate(period) { None } else { Some(row.first_at) };
         }
         rows.retain(|row| row.count > 0);
-        rows.stable_sort_by_key(|row| Reverse(row.count));
+        rows.sort_by_key(|row| Reverse(row.count));
         rows.truncate(MAX_ROWS);
         rows
     }
@@ -272,14 +271,14 @@ pub(super) fn fill_tables(summary: &mut Summary, counted: &Counted, chosen: &[Ro
 fn rank(mut rows: Vec<Row>, summary: &Summary) -> Vec<Row> {
     let are_droplets = rows.iter().any(|row| matches!(row.key, Some(RowKey::Droplet(_))));
     if !are_droplets {
-        rows.stable_sort_by_key(|row| Reverse((row.key.is_some(), row.counts.requests)));
+        rows.sort_by_key(|row| Reverse((row.key.is_some(), row.counts.requests)));
     }
     let busiest = rows.first().and_then(|row| row.key.clone());
 
     let slow_ms = Row::slow_threshold_ms(&rows);
     let slow = rows.iter().filter(|row| row.is_slower_than(slow_ms));
     let slow: Vec<_> = slow.take(MAX_SLOW_ROWS).map(|row| row.key.clone()).collect();
-    rows.stable_sort_by_key(|row| {
+    rows.sort_by_cached_key(|row| {
         let key = row.key.as_ref();
         let is_suspect = summary.suspect.as_ref().zip(key).is_some_and(|(it, key)| it.has_row(key));
         let is_failing = row.counts.is_notable(row.counts.failed + row.counts.unanswered);
@@ -300,7 +299,7 @@ impl Row {
         const TIMES_THE_MEDIAN: f32 = 3.0;
 
         let mut all: Vec<f32> = rows.iter().filter_map(|row| row.p95_ms).collect();
-        all.stable_sort_by(f32::total_cmp);
+        all.sort_by(f32::total_cmp);
         let median = all.get(all.len().saturating_sub(1) / 2).copied().unwrap_or_default();
         MIN_SLOW_MS.max(median * TIMES_THE_MEDIAN)
     }

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use super::Period;
 use super::counted::DropletLog;
-use crate::util::sort::Sort;
 
 /// How many requests the other droplets must predict in a pause for it to count as a silence.
 const MIN_PREDICTED: f64 = 10.0;
@@ -17,7 +16,7 @@ pub(super) const MIN_SILENCE_S: i64 = 15;
 pub(super) fn find_silences(droplets: &[DropletLog], period: Period) -> Vec<Vec<Range<i64>>> {
     let active: Vec<Vec<i64>> = droplets.iter().map(active_seconds).collect();
     let mut all = active.concat();
-    all.stable_sort();
+    all.sort_unstable();
 
     let other_droplets = active.iter().filter(|seconds| !seconds.is_empty()).count();
     active.iter().map(|own| silences_of(own, &all, other_droplets, period)).collect()
@@ -26,7 +25,7 @@ pub(super) fn find_silences(droplets: &[DropletLog], period: Period) -> Vec<Vec<
 fn active_seconds(droplet: &DropletLog) -> Vec<i64> {
     let mut seconds: Vec<i64> = droplet.requests().map(|(record, _)| record.second).collect();
     seconds.dedup();
-    seconds.stable_sort();
+    seconds.sort_unstable();
     seconds.dedup();
     seconds
 }

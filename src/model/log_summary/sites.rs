@@ -8,7 +8,6 @@ use super::counted::{Counted, DropletLog};
 use super::names::NameId;
 use super::tally::Field;
 use super::{Counts, MIN_FAILING_SHARE, MIN_FAILURES};
-use crate::util::sort::Sort;
 
 /// How long a server may still write to a rotated file after it has opened the new one.
 const ROTATION_OVERLAP_S: i64 = 5;
@@ -34,7 +33,7 @@ pub(super) fn find_other_failing_sites(counted: &Counted) -> Vec<NameId> {
 
     let mut logs = Vec::from_iter(find_other_sites(counted));
     logs.retain(|log| could_mislead(of_log(log)));
-    logs.stable_sort_by_key(|log| Reverse(of_log(log).failed + of_log(log).unanswered));
+    logs.sort_by_key(|log| Reverse(of_log(log).failed + of_log(log).unanswered));
     logs
 }
 

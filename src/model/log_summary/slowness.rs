@@ -4,7 +4,6 @@ use super::counted::{Counted, DropletLog};
 use super::outliers::find_outliers;
 use super::{Outcome, RequestFacts};
 use crate::model::cluster::DropletId;
-use crate::util::sort::Sort;
 
 const TIMES_THE_USUAL: f32 = 3.0;
 
@@ -51,7 +50,7 @@ fn find_by(
         percentile.of(&mut requests.filter_map(|(_, it)| answered_in_ms(it)).collect::<Vec<_>>())
     };
     let mut all_ms: Vec<f32> = counted.droplets.iter().filter_map(figure_ms).collect();
-    all_ms.stable_sort_by(f32::total_cmp);
+    all_ms.sort_by(f32::total_cmp);
     // Most droplets can be slow at once, so the comparison is with the quicker ones.
     let usual_ms = all_ms[all_ms.len().checked_sub(1)? / 4];
     let slow_ms = MIN_SLOW_MS.max(usual_ms * TIMES_THE_USUAL);

@@ -14,7 +14,6 @@ use super::tally::{Field, Record};
 use super::traffic::{BusyClient, is_one_client};
 use super::{Counts, MIN_FAILURES, MIN_RATIO, Outcome, Place, RequestFacts, RowKey, fold};
 use crate::model::cluster::DropletId;
-use crate::util::sort::Sort;
 
 const MIN_PATH_SHARE_OF_FAILURES: f64 = 0.8;
 
@@ -237,7 +236,7 @@ impl<'a> Rules<'a> {
         }
 
         logs.retain(|(_, counts)| counts.failed + counts.unanswered >= MIN_FAILURES);
-        logs.stable_sort_by_key(|(_, counts)| Reverse(counts.failed + counts.unanswered));
+        logs.sort_by_key(|(_, counts)| Reverse(counts.failed + counts.unanswered));
         logs.into_iter().take(MAX_SINGLE_LOGS).find_map(|(log, total)| {
             let counted = &self.counted.of_logs(|other| other == log);
             let log = Some(self.counted.names(Field::Log).name(log.into()));

@@ -10,7 +10,6 @@ use serde::Serialize;
 
 use super::Policy;
 use crate::model::cluster::{Observation, TemporaryLimits};
-use crate::util::sort::Sort;
 
 /// The minimum and maximum number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -94,7 +93,7 @@ impl Schedule {
         }
 
         // If daylight saving makes two entries start together, the one with the later time wins.
-        found.stable_sort_by_key(|(at, time, _)| (*at, *time));
+        found.sort_by_key(|(at, time, _)| (*at, *time));
         found.into_iter().map(|(at, _, entry)| (at, entry)).collect()
     }
 
@@ -213,7 +212,7 @@ impl Policy {
             changes.push(temporary.until);
         }
         changes.retain(|at| *at > now);
-        changes.stable_sort();
+        changes.sort();
         changes
     }
 }

@@ -6,7 +6,6 @@ use crate::model::cluster::{
     ReleaseRecord, ReleaseState, Role, Version,
 };
 use crate::model::policy::{NotChanged, NotReleased, Policy, Refusal};
-use crate::util::sort::Sort;
 
 /// How many droplets `--extra` allows beyond the maximum.
 const EXTRA_PLACES: usize = 1;
@@ -140,7 +139,7 @@ impl<'a> Rollout<'a> {
             self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
         let mut outdated: Vec<&Member> =
             clones.filter(|clone| clone.replaces.is_none() && self.is_outdated(clone)).collect();
-        outdated.stable_sort_by_key(|clone| clone.serves());
+        outdated.sort_by_cached_key(|clone| clone.serves());
         outdated
     }
 

@@ -13,7 +13,6 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Policy;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 /// The monthly price of a gigabyte of snapshots, in US dollars. The API does not report it.
 const PRICE_PER_GB: f64 = 0.06;
@@ -108,7 +107,7 @@ impl SnapshotUses {
             .iter()
             .filter(|image| observation.is_of_base(image) || was_released(image.id))
             .collect();
-        related.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
+        related.sort_by_key(|image| Reverse((image.created_at, image.id)));
         related
     }
 

@@ -8,7 +8,6 @@ use super::facts::{Facts, Folder, Process, Section};
 use super::report::{Danger, Risk, SurveyReport, Topic};
 use super::start::is_application;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 const DATABASE: Risk = Risk {
     topic: Topic::Data,
@@ -385,7 +384,7 @@ fn describe_folders(
     count: impl Fn(&Folder) -> Count,
 ) -> Vec<Evidence> {
     let mut totals = count_with_subfolders(facts, count);
-    totals.stable_sort_by_key(|(_, total)| Reverse(total.files));
+    totals.sort_by_key(|(_, total)| Reverse(total.files));
     let at_least = if facts.finished.contains(&Section::Files) { "" } else { "at least " };
     let describe = |(path, Count { files, danger })| Evidence {
         text: format!("{} got {at_least}{} {period}", place(facts, path), plural(files, noun)),
@@ -398,7 +397,7 @@ fn describe_folders(
 fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> Count) -> Vec<(&str, Count)> {
     // Sorting puts subfolders right after their parent, so that they can be added to its total.
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
-    folders.stable_sort_by_key(|folder| Path::new(&folder.path));
+    folders.sort_by_key(|folder| Path::new(&folder.path));
 
     let mut totals: Vec<(&str, Count)> = Vec::new();
     for folder in folders {
@@ -419,7 +418,7 @@ fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> Count) -> Vec
 
 /// Adds the first few paths, dangerous ones before the others, and counts the rest.
 fn add_limited(report: &mut SurveyReport, risk: &Risk, mut evidence: Vec<Evidence>) {
-    evidence.stable_sort_by_key(|found| found.danger.is_none());
+    evidence.sort_by_key(|found| found.danger.is_none());
     let omitted = evidence.len().saturating_sub(MAX_PATHS);
     for Evidence { text, danger } in evidence.into_iter().take(MAX_PATHS) {
         report.add_with_danger(risk, text, danger);

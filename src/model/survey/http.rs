@@ -5,7 +5,6 @@ use super::network::server_on;
 use super::report::{Risk, SurveyReport, Topic};
 use super::{Endpoint, Forwarding, names, sites};
 use crate::model::cluster::HealthCheck;
-use crate::util::sort::Sort;
 
 const REDIRECT_LOOP: Risk = Risk {
     topic: Topic::Https,
@@ -213,7 +212,7 @@ fn host_that_the_check_misses(facts: &Facts, checked_page: Page) -> Option<&str>
     }
 
     let mut visits: Vec<&Visit> = facts.visits.iter().collect();
-    visits.stable_sort_by_key(|visit| (visit.host.len(), visit.host.clone()));
+    visits.sort_by_key(|visit| (visit.host.len(), &visit.host));
     for visit in visits {
         let shows_page = matches!(visit.response.status, 200..300 | 401 | 403 | 404);
         let gets_other_page = checked_page == Page::File && shows_page;

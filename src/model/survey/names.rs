@@ -4,7 +4,6 @@ use super::facts::{Facts, Page, Visit};
 use super::http::serves_https;
 use super::report::{Risk, SurveyReport, Topic};
 use crate::model::cluster::covers_domain;
-use crate::util::sort::Sort;
 
 const UNCOVERED: Risk = Risk {
     topic: Topic::Https,
@@ -23,7 +22,7 @@ pub fn www_twin(host: &str) -> String {
 pub fn judge(facts: &Facts, certificate_names: &[String], report: &mut SurveyReport) {
     let covers = |host: &str| covers_domain(certificate_names, host);
     let mut visits: Vec<&Visit> = facts.visits.iter().chain(&facts.other_visits).collect();
-    visits.stable_sort_by_key(|visit| visit.host.clone());
+    visits.sort_by_key(|visit| &visit.host);
 
     for visit in &visits {
         let Some(target) = own_target(facts, visit) else { continue };

@@ -16,7 +16,6 @@ use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
 use crate::simulator::{ApiError, size};
-use crate::util::sort::Sort;
 
 /// How long the action of a shutdown without effect runs.
 const SHUTDOWN_WITHOUT_EFFECT: Duration = Duration::from_secs(300);
@@ -43,7 +42,7 @@ impl World {
         };
         let mut found: Vec<&Droplet> =
             self.droplets.values().chain(deleted).filter(had_tag).collect();
-        found.stable_sort_by_key(|droplet| droplet.id);
+        found.sort_by_key(|droplet| droplet.id);
         found
     }
 

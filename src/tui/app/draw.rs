@@ -13,7 +13,6 @@ use crate::tui::frame::header::draw_header;
 use crate::tui::headline::{self, Viewpoint};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Hint, Target, View};
-use crate::util::sort::Sort;
 use ratatui::widgets::Clear;
 
 impl App {
@@ -154,7 +153,7 @@ fn draw_overflow(frame: &mut Frame, footer: Rect, warnings: Line) -> Rect {
 }
 
 fn move_navigation_to_front(hints: &mut [(KeyAction, &str)]) {
-    hints.stable_sort_by_key(|(action, _)| match action {
+    hints.sort_by_key(|(action, _)| match action {
         KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab => 0,
         _ => 1,
     });

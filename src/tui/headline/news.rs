@@ -20,7 +20,6 @@ use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 use crate::tui::widgets::live::{PresentAnomaly, present_anomalies};
 use crate::tui::widgets::{PendingRelease, has_just_ended};
-use crate::util::sort::Sort;
 
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
@@ -88,7 +87,7 @@ impl News {
                 ..Self::plain(level, Subject::Anomaly, text.clone(), text)
             });
         }
-        news.stable_sort_by_key(|news| Reverse(news.level));
+        news.sort_by_key(|news| Reverse(news.level));
         news
     }
 

@@ -9,7 +9,6 @@ use crate::config::keymap::KeyAction;
 use crate::model::cluster::DropletId;
 use crate::tui::Theme;
 use crate::tui::widgets::{command_style, shorten, wrap};
-use crate::util::sort::Sort;
 
 /// The columns between two parts.
 const GAP: usize = 2;
@@ -147,7 +146,7 @@ impl Row {
         for (index, (_, part)) in self.parts.iter().enumerate() {
             offers.extend(part.forms.iter().map(|(priority, form)| (*priority, index, form)));
         }
-        offers.stable_sort_by_key(|(priority, ..)| *priority);
+        offers.sort_by_key(|(priority, ..)| *priority);
 
         let mut chosen = vec![None; self.parts.len()];
         for (priority, index, form) in offers {

@@ -10,7 +10,6 @@ use super::filter::{draw_input, edit_field};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scrolled_text};
-use crate::util::sort::Sort;
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
@@ -168,7 +167,7 @@ impl List {
             matches.push((Match::Command, TYPED));
         }
 
-        matches.stable_sort();
+        matches.sort();
         matches.into_iter().map(|(_, index)| index).collect()
     }
 

@@ -17,7 +17,6 @@ use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::tui::format::age;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::util::sort::Sort;
 
 /// Asks whether to roll back to the previous version.
 pub fn roll_back(context: &Context) -> Vec<Effect> {
@@ -76,7 +75,7 @@ fn option_entry(label: &str, deployment: Deployment) -> ListEntry {
 /// Returns the account's snapshots, the newest first, each with what matters for a release.
 pub fn describe_snapshots(observation: &Observation) -> Vec<(&Image, String)> {
     let mut images: Vec<&Image> = observation.snapshots.iter().collect();
-    images.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
+    images.sort_by_key(|image| Reverse((image.created_at, image.id)));
     images.into_iter().map(|image| (image, describe_snapshot(image, observation))).collect()
 }
 

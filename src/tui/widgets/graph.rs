@@ -10,7 +10,6 @@ use ratatui::text::Span;
 
 use crate::tui::Options;
 use crate::tui::theme::colors::Shades;
-use crate::util::sort::Sort;
 
 /// A dotted line across a chart.
 pub const GUIDE: &str = "╌";
@@ -258,7 +257,7 @@ impl Graph {
         steps.reverse();
         let is_long = |step: &Step| self.x_of(step.last) - self.x_of(step.first) > step.width();
         // Peaks and dips get their room first, and short steps on a slope last.
-        steps.stable_sort_by_key(|step| match step.shape {
+        steps.sort_by_key(|step| match step.shape {
             Shape::Peak | Shape::Dip => 0,
             Shape::Slope if is_long(step) => 1,
             Shape::Slope => 2,

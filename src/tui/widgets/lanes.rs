@@ -15,7 +15,6 @@ use crate::model::cluster::{Busy, DropletId, Metric};
 use crate::tui::format::fit_name;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
-use crate::util::sort::Sort;
 
 const BARS: [&str; 7] = ["▁", "▂", "▃", "▄", "▅", "▆", "▇"];
 pub const GAP: &str = "░";
@@ -98,7 +97,7 @@ impl<'a> LaneRows<'a> {
         }
 
         // The base droplet comes first, and web9 before web10.
-        rows.stable_sort_by_key(|lives| {
+        rows.sort_by_key(|lives| {
             let droplet = &lives[0].droplet;
             (!droplet.is_base, droplet.name.len(), &droplet.name)
         });
@@ -140,7 +139,7 @@ impl<'a> LaneRows<'a> {
             .map(|lives| (contains(lives, marked), self.relevance(lives)))
             .collect();
         let mut indices: Vec<usize> = (0..self.rows.len()).collect();
-        indices.stable_sort_by_key(|index| Reverse(ranks[*index]));
+        indices.sort_by_key(|index| Reverse(ranks[*index]));
         indices
     }
 

@@ -22,7 +22,6 @@ use crate::tui::Theme;
 use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
-use crate::util::sort::Sort;
 
 /// The seconds by which Page Up and Page Down move through the samples.
 const PAGE_S: i64 = 60;
@@ -218,7 +217,7 @@ fn find_notices<'a>(
         .map(|((level, text), droplets)| SharedMessage { level, text, droplets })
         .collect();
     // The numbers in the texts change, and must not change the order.
-    notices.stable_sort_by_key(|notice| (Reverse(notice.level), notice.droplets[0].name.clone()));
+    notices.sort_by_cached_key(|notice| (Reverse(notice.level), notice.droplets[0].name.clone()));
     notices
 }
 

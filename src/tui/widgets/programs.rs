@@ -15,7 +15,6 @@ use crate::io::live::{
 };
 use crate::model::cluster::{DropletId, Metric};
 use crate::tui::view::Context;
-use crate::util::sort::Sort;
 
 /// The kernel keeps 15 characters of a name.
 const NAME_WIDTH: u16 = 15;
@@ -35,7 +34,7 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
 
     let mut totals = sum_programs(&live.timeline, context.cluster.spec.timing.boot);
     if sorts_by_memory(context) {
-        totals.stable_sort_by(|left, right| right.memory_bytes.total_cmp(&left.memory_bytes));
+        totals.sort_by(|left, right| right.memory_bytes.total_cmp(&left.memory_bytes));
     }
     totals.truncate(area.height.into());
     let rows = totals.iter().map(|total| total_row(total, scans.len(), context));
@@ -88,7 +87,7 @@ pub fn draw_programs(
 
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if sorts_by_memory(context) {
-        programs.stable_sort_by_key(|program| Reverse(program.memory_kib));
+        programs.sort_by_key(|program| Reverse(program.memory_kib));
     }
     programs.truncate(area.height.into());
     let rows = programs.iter().map(|program| program_row(program, id, context));

@@ -7,7 +7,6 @@ use super::{ChartSubject, Charts, value};
 use crate::model::cluster::{Metric, elapsed};
 use crate::tui::format::age;
 use crate::tui::view::Context;
-use crate::util::sort::Sort;
 
 /// The minimum width of a chart, including its border.
 const MIN_WIDTH: u16 = 26;
@@ -59,7 +58,7 @@ fn essential_subjects(with_problems: &[Metric], context: &Context) -> Vec<ChartS
     }
 
     let mut metrics: Vec<Metric> = cluster.policy.metrics().collect();
-    metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
+    metrics.sort_by_key(|metric| *metric != Metric::Cpu);
     metrics.extend(with_problems);
 
     subjects.extend(metrics.into_iter().map(ChartSubject::Metric));
@@ -123,12 +122,11 @@ fn arrange(
 
     // A chart keeps its place when its metric gets a problem.
     let usual = subjects_with(&[], context);
-    subjects.stable_sort_by_key(|subject| {
-        usual.iter().position(|it| it == subject).unwrap_or(usual.len())
-    });
+    subjects
+        .sort_by_key(|subject| usual.iter().position(|it| it == subject).unwrap_or(usual.len()));
 
     let traffic = traffic(context);
-    subjects.stable_sort_by_key(|subject| match subject {
+    subjects.sort_by_key(|subject| match subject {
         _ if Some(*subject) == traffic => 0,
         ChartSubject::Droplets => 1,
         ChartSubject::Metric(Metric::Cpu) => 2,

@@ -12,7 +12,6 @@ use crate::model::policy::{
     format_rate,
 };
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
-use crate::util::sort::Sort;
 
 struct Item {
     rank: Rank,
@@ -37,7 +36,7 @@ pub fn news(values: StatusValues<'_>, style: Style) -> String {
     news.add_capacity();
     news.add_notes();
 
-    news.items.stable_sort_by_key(|item| item.rank);
+    news.items.sort_by_key(|item| item.rank);
     news.items.into_iter().map(|item| item.text).collect()
 }
 

@@ -16,7 +16,6 @@ use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries,
     Responses, Timing, elapsed,
 };
-use crate::util::sort::Sort;
 
 const RANGE: Duration = Duration::from_secs(3600);
 /// How many droplets are tried at most to find one that has metrics.
@@ -83,7 +82,7 @@ async fn find_droplet<'a>(
     let mut running: Vec<&Droplet> =
         droplets.iter().filter(|droplet| droplet.status == DropletStatus::Active).collect();
     // Old droplets with the agent are the most likely to have metrics.
-    running.stable_sort_by_key(|droplet| (!has_agent(droplet), droplet.created_at));
+    running.sort_by_cached_key(|droplet| (!has_agent(droplet), droplet.created_at));
     let Some(&first) = running.first() else { return (None, None) };
 
     for droplet in running.into_iter().take(MAX_DROPLETS) {

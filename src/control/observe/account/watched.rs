@@ -22,7 +22,6 @@ use crate::model::cluster::{
     PoolChange, Resources, Responses, Role, Scope, Source, Timing, elapsed,
 };
 use crate::model::policy::LASTING_SAMPLES;
-use crate::util::sort::Sort;
 
 /// The first window has at least this many steps, to tell a silent agent from a missing one.
 const MIN_STEPS: u32 = 15;
@@ -192,7 +191,7 @@ impl WatchedMetrics {
             add_if_due(key, 1, is_overdue);
         }
 
-        due.stable_sort_by_key(|request| {
+        due.sort_by_cached_key(|request| {
             let tried_at = self.coverage.get(&request.key).map(|coverage| coverage.tried_at);
             (!request.is_urgent, tried_at)
         });
@@ -371,7 +370,7 @@ impl WatchedMetrics {
         }
 
         // The map keeps the last result of each droplet, so failures have to come last.
-        results.stable_sort_by_key(|(_, checked)| match checked.health {
+        results.sort_by_key(|(_, checked)| match checked.health {
             Health::Unknown => 0,
             Health::Healthy => 1,
             Health::Unhealthy => 2,

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use crate::model::cluster::DropletId;
-use crate::util::sort::Sort;
 
 /// The largest sample. More droplets would not make the margin of error much smaller.
 const MAX_SAMPLE: usize = 100;
@@ -91,7 +90,7 @@ impl Sampling {
         let round = step / groups;
         // Numbers from similar seeds are similar, so this is done twice.
         let random = |seed| fastrand::Rng::with_seed(seed).u64(..);
-        droplets.stable_sort_by_key(|id| random(random(id.0) ^ round));
+        droplets.sort_by_cached_key(|id| random(random(id.0) ^ round));
         droplets.into_iter().skip(start).take(self.size).collect()
     }
 }

@@ -20,7 +20,6 @@ use crate::model::cluster::{
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::rule::target::LOOKBACK_STEPS;
-use crate::util::sort::Sort;
 
 struct FinishedJob {
     position: usize,
@@ -456,6 +455,6 @@ async fn fetch_all(cloud: &dyn DynCloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
         requests.buffer_unordered(PARALLEL_REQUESTS).filter_map(future::ready).collect().await;
 
     // The reported error must not depend on which request finished first.
-    finished.stable_sort_by_key(|job| job.position);
+    finished.sort_by_key(|job| job.position);
     finished
 }

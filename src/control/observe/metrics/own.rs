@@ -15,7 +15,6 @@ use crate::model::cluster::{
     Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, Timing,
     elapsed,
 };
-use crate::util::sort::Sort;
 
 /// The most samples that are requested of the past.
 const MAX_PAST_SAMPLES: u32 = 3000;
@@ -141,7 +140,7 @@ impl ClusterObserver {
                 Err(error) => observation.problems.push(reader.problem(error.to_string())),
             }
         }
-        observation.history.stable_sort_by_key(|sample| sample.at);
+        observation.history.sort_by_key(|sample| sample.at);
     }
 
     fn past_loads(

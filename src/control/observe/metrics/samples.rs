@@ -13,7 +13,6 @@ use crate::model::cluster::{
     DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, Timing, last,
 };
 use crate::model::policy::RESPONSE_STEPS;
-use crate::util::sort::Sort;
 
 /// Below this rate, a gap in the samples can mean that the traffic has ended. At a higher rate, a
 /// gap means missing data.
@@ -349,7 +348,7 @@ impl Samples {
         }
 
         // Each droplet's samples are already in order, which makes this sort fast.
-        samples.stable_sort_by_key(|sample| sample.at);
+        samples.sort_by_key(|sample| sample.at);
         Some(Series::new(samples.chunk_by(|sample, next| sample.at == next.at).map(mean)))
     }
 

@@ -10,7 +10,6 @@ use crate::model::cluster::{
     ReleaseRecord, ReleaseState, Role, Tag, TagValue, is_unknown_tag, legacy, parse_releasing,
     parse_replaces,
 };
-use crate::util::sort::Sort;
 
 pub fn assemble(
     spec: &ClusterSpec,
@@ -85,7 +84,7 @@ fn members(
     balancer: Option<&LoadBalancer>,
     spec: &ClusterSpec,
 ) -> Vec<Member> {
-    droplets.stable_sort_by_key(|droplet| {
+    droplets.sort_by_key(|droplet| {
         let comes_after_base = base != Some(droplet.id);
         (comes_after_base, droplet.created_at, droplet.id)
     });
@@ -145,13 +144,13 @@ fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &Cl
 
     // If a machine has written both "on" and "off" within one second, "off" counts as the later.
     // Should it be on after all, it writes a new tag anyway.
-    observation.presences.stable_sort_by_key(|presence| (presence.at, !presence.is_on));
-    observation.markers.stable_sort();
-    observation.locks.stable_sort();
-    observation.backoffs.stable_sort();
-    observation.release_backoffs.stable_sort();
-    observation.limits.stable_sort();
-    observation.pauses.stable_sort();
+    observation.presences.sort_by_key(|presence| (presence.at, !presence.is_on));
+    observation.markers.sort();
+    observation.locks.sort();
+    observation.backoffs.sort();
+    observation.release_backoffs.sort();
+    observation.limits.sort();
+    observation.pauses.sort();
 }
 
 /// Reads the release from the tags of the droplets and from those that will be restored. `unused`

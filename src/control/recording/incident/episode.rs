@@ -12,7 +12,6 @@ use crate::control::recording::symptom::{Sighting, Symptom};
 use crate::control::scaling::OperationKind;
 use crate::model::cluster::{Metric, Sample};
 use crate::model::findings::Level;
-use crate::util::sort::Sort;
 
 /// How many metric steps a cluster must spend at its maximum or spending limit to be an incident.
 const LIMIT_STEPS: i64 = 3;
@@ -108,7 +107,7 @@ pub fn find_episodes(facts: &RecordedFacts) -> Vec<Episode> {
 
     all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
     remove_explained_load(&mut all);
-    all.stable_sort_by_key(|episode| episode.start);
+    all.sort_by_key(|episode| episode.start);
     all
 }
 

@@ -13,7 +13,6 @@ use super::{Group, RecordedFacts, rise};
 use crate::control::recording::entry::{RecordedRelease, ReleaseResult};
 use crate::control::recording::{Lane, Symptom};
 use crate::model::cluster::Metric;
-use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 /// The most clauses about other events that a headline has. The incident's steps list the rest.
@@ -190,7 +189,7 @@ impl Story<'_> {
         let mut clauses = self.episode_clauses();
         clauses.extend(self.rise_clause());
         clauses.extend(self.departure_clauses(departures));
-        clauses.stable_sort_by_key(|clause| (clause.order, clause.at));
+        clauses.sort_by_key(|clause| (clause.order, clause.at));
         clauses
     }
 

@@ -9,7 +9,6 @@ use crate::control::recording::entry::{ReleaseResult, time};
 use crate::control::recording::symptom::Symptom;
 use crate::model::cluster::format_duration;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 
 /// The most droplets that a phrase lists by name. For more, it gives only their number.
@@ -89,7 +88,7 @@ pub fn by_droplet<'a>(episodes: &[&'a Episode]) -> Vec<Vec<&'a Episode>> {
         groups.entry(droplet).or_default().push(episode);
     }
     let mut groups: Vec<_> = groups.into_values().collect();
-    groups.stable_sort_by_key(|group| group[0].start);
+    groups.sort_by_key(|group| group[0].start);
     groups
 }
 

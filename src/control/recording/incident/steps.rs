@@ -10,7 +10,6 @@ use crate::control::recording::entry::{LaneState, ReleaseResult, time};
 use crate::control::worker::{Topic, Witness};
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
-use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 /// Returns the steps within a period, the earliest first.
@@ -32,7 +31,7 @@ pub fn steps(facts: &RecordedFacts, group: &Group, [from, to]: [i64; 2]) -> Vec<
     steps.extend(recoveries(facts, &episodes));
 
     steps.retain(|step| (from..=to).contains(&step.at.as_second()));
-    steps.stable_sort_by_key(|step| step.at);
+    steps.sort_by_key(|step| step.at);
     steps
 }
 

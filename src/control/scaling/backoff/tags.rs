@@ -7,7 +7,6 @@ use super::{Effect, Ending};
 use crate::control::scaling::run::{Run, lock};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Backoff, DropletId, FailedAttempt, FailureClass, FailureRecord, Work};
-use crate::util::sort::Sort;
 
 /// The tags of the base droplet, with those that are only in memory.
 pub(super) struct BaseTags<'a> {
@@ -24,7 +23,7 @@ impl<'a> BaseTags<'a> {
             Err(_) => last_known_tags(run, base).await,
         };
         tags.extend(run.unwritten.names());
-        tags.stable_sort();
+        tags.sort();
         tags.dedup();
         Self { run, base, tags, now: run.cloud.clock().now() }
     }
@@ -146,7 +145,7 @@ impl<'a> BaseTags<'a> {
     fn backoffs(&self, prefix: &str) -> Vec<Backoff> {
         let mut known: Vec<Backoff> =
             self.tags.iter().filter_map(|tag| Backoff::parse(prefix, tag)).collect();
-        known.stable_sort();
+        known.sort();
         known
     }
 

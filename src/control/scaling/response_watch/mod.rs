@@ -23,7 +23,6 @@ use crate::model::cluster::{
 use crate::model::findings::{ErrorRise, ErrorShares, Excuses, ResponseSamples};
 use crate::model::release::JUDGED_STEPS;
 use crate::model::release::verdict::CHECKS;
-use crate::util::sort::Sort;
 
 /// Why droplets have started to get requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -434,7 +433,7 @@ impl ResponseWatch {
         let first_suspect = cleared.min(self.steps.len().saturating_sub(1));
         let mut suspects: Vec<&Droplet> =
             self.steps[first_suspect..].iter().flat_map(|step| &step.droplets).collect();
-        suspects.stable_sort_by_key(|droplet| droplet.id);
+        suspects.sort_by_key(|droplet| droplet.id);
         suspects
     }
 }

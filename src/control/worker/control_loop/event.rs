@@ -15,7 +15,6 @@ use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, for
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 
 /// How many events are kept for each cluster.
@@ -475,7 +474,7 @@ impl ClusterState {
         }
 
         // Events of the same second keep their order.
-        all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
+        all.sort_by_key(|event| Reverse(event.at.as_second()));
         all.into_iter()
     }
 

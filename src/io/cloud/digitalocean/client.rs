@@ -24,7 +24,6 @@ use crate::model::cluster::{
     LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange,
     PoolCondition, PoolEvent, PoolStatus, Size,
 };
-use crate::util::sort::Sort;
 
 /// The largest page size that the API allows.
 pub(super) const PER_PAGE: u32 = 200;
@@ -325,7 +324,7 @@ impl Cloud for Client {
             ApiRequest::get(&["droplets", &droplet.to_string(), "actions"], "droplet:read");
         let mut actions: Vec<DropletAction> =
             self.list::<wire::Action, _>(request, "actions", PER_PAGE).await?;
-        actions.stable_sort_by_key(|action| std::cmp::Reverse(action.started_at));
+        actions.sort_by_key(|action| std::cmp::Reverse(action.started_at));
         Ok(actions)
     }
 

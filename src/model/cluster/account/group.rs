@@ -10,7 +10,6 @@ use crate::model::cluster::{
     PoolCondition, Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice;
-use crate::util::sort::Sort;
 
 /// What an account contains at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -101,7 +100,7 @@ impl Resources {
                 groups.push(group);
             }
         }
-        groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
+        groups.sort_by_cached_key(|group| (group.id.rank(), group.name.to_lowercase()));
         groups
     }
 
@@ -262,7 +261,7 @@ impl Resources {
             GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
         };
         let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
-        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        droplets.sort_by_key(|droplet| (droplet.created_at, droplet.id));
         droplets
     }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::model::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration, median};
-use crate::util::sort::Sort;
 
 /// The fewest droplets with a value that are needed to tell what is usual for a metric.
 const MIN_DROPLETS: usize = 5;
@@ -127,7 +126,7 @@ impl Outliers {
     /// them rarely changes.
     pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
         let mut members: Vec<&Member> = members.iter().collect();
-        members.stable_sort_by_key(|member| self.rank(member));
+        members.sort_by_cached_key(|member| self.rank(member));
         members
     }
 

@@ -12,7 +12,6 @@ use serde::Serialize;
 
 use crate::model::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
 use crate::model::cluster::{Release, ReleaseState, Tag, TagValue, Verdict, Version};
-use crate::util::sort::Sort;
 
 /// What a person asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -211,7 +210,7 @@ impl ReleaseRecord {
         let mut records: Vec<Self> = records
             .filter(|record| record.origin == origin && record.number <= release.number)
             .collect();
-        records.stable_sort_by_key(|record| (record.number, record.minutes));
+        records.sort_by_key(|record| (record.number, record.minutes));
 
         let mut last_by_id = BTreeMap::new();
         for record in records {

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 
 use super::fields::parse_unix_seconds;
 use crate::model::cluster::{Tag, TagValue, elapsed};
-use crate::util::sort::Sort;
 
 /// Limits that end by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +60,7 @@ impl TemporaryLimits {
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a String>) -> Vec<Self> {
         let mut limits: Vec<Self> =
             tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
-        limits.stable_sort();
+        limits.sort();
         limits
     }
 

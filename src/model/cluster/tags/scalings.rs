@@ -12,7 +12,6 @@ use super::fields::{host_label, parse_unix_seconds};
 use super::motive::{Motive, describe_word};
 use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
-use crate::util::sort::Sort;
 
 /// How long a scaling record is kept.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
@@ -156,7 +155,7 @@ impl ScalingRecord {
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
         let mut entries: Vec<Self> =
             tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
-        entries.stable_sort_by_key(|entry| entry.at);
+        entries.sort_by_key(|entry| entry.at);
         entries
     }
 

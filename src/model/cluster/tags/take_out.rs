@@ -8,7 +8,6 @@ use jiff::Timestamp;
 
 use super::fields::parse_unix_seconds;
 use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed, last};
-use crate::util::sort::Sort;
 
 /// How many of these tags are kept. A script can take out many droplets in a row.
 const MAX_TAGS: usize = 5;
@@ -53,7 +52,7 @@ impl Observation {
     pub(crate) fn take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
         let mut take_outs = self.all_take_outs(spec);
         take_outs.retain(|take_out| take_out.applies(self.at));
-        take_outs.stable_sort_by_key(|take_out| take_out.at);
+        take_outs.sort_by_key(|take_out| take_out.at);
         last(&take_outs, MAX_TAGS).to_vec()
     }
 

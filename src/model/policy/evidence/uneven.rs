@@ -5,7 +5,6 @@ use super::levels::NOTABLE_EXCESS_PERCENT;
 use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::model::policy::Policy;
 use crate::model::policy::rule::target::is_saturated;
-use crate::util::sort::Sort;
 
 /// A droplet's readings show its share of the traffic once it has run for this many steps.
 const SETTLING_STEPS: u32 = 5;
@@ -37,7 +36,7 @@ impl<'a> UnevenLoad<'a> {
         let with_usage = |member| Some((member, settled_usage(member, observation, policy)?));
         let mut usages: Vec<(&Member, f64)> =
             observation.serving().filter_map(with_usage).collect();
-        usages.stable_sort_by(|(_, left), (_, right)| left.total_cmp(right));
+        usages.sort_by(|(_, left), (_, right)| left.total_cmp(right));
 
         let (_busiest, rest) = usages.split_last()?;
         let (_, second_percent) = *rest.last()?;

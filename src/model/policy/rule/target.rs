@@ -18,7 +18,6 @@ use super::{common_step, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
 use crate::model::policy::evidence::levels::FULL_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, ForecastMode, Need, Policy, forecast};
-use crate::util::sort::Sort;
 
 /// The period that decisions are based on.
 const LOOKBACK: Duration = Duration::from_secs(90 * 60);
@@ -84,14 +83,14 @@ impl TargetRecommendation {
         let needed_now = self.needs.iter().map(|need| need.droplets).max().unwrap_or(NO_SAY);
         if needed_now > current {
             self.desired = needed_now;
-            self.needs.stable_sort_by_key(|need| Reverse(need.droplets));
+            self.needs.sort_by_key(|need| Reverse(need.droplets));
             return;
         }
 
         let needed_recently = self.needs.iter().map(|need| need.recent).max().unwrap_or(NO_SAY);
         let can_shrink = self.unknown.is_empty() && needed_recently != NO_SAY;
         self.desired = if can_shrink { needed_recently.min(current) } else { current };
-        self.needs.stable_sort_by_key(|need| Reverse((need.recent, need.droplets)));
+        self.needs.sort_by_key(|need| Reverse((need.recent, need.droplets)));
     }
 }
 

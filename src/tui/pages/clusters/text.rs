@@ -15,7 +15,6 @@ use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 use crate::tui::widgets::wrap;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 /// The page height is divided by this number to limit the rows for problems in the summary.
 const TEXT_PART: u16 = 4;
@@ -23,7 +22,7 @@ const TEXT_PART: u16 = 4;
 /// Returns what the clusters have and cost, and the worst problem of each.
 pub fn summary(context: &Context, clusters: &[Context], page: Rect) -> Vec<Line<'static>> {
     let mut problems: Vec<ProblemLine> = clusters.iter().filter_map(worst_problem).collect();
-    problems.stable_sort_by_key(|problem| Reverse(problem.level));
+    problems.sort_by_key(|problem| Reverse(problem.level));
 
     let mut lines = wrap(&inventory(clusters), page.width);
     let problems: Vec<Line> = problems.into_iter().map(|problem| problem.line).collect();

@@ -13,7 +13,6 @@ use crate::model::findings::Level;
 use crate::tui::format::{UNKNOWN, age, date, monthly_price};
 use crate::tui::view::Context;
 use crate::tui::widgets::{fact, value};
-use crate::util::sort::Sort;
 
 const MAX_DISKS: usize = 3;
 const BAR_WIDTH: u8 = 8;
@@ -84,7 +83,7 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
     };
 
     let mut addresses: Vec<_> = droplet.addresses.iter().collect();
-    addresses.stable_sort_by_key(|address| !address.public);
+    addresses.sort_by_key(|address| !address.public);
     let public_first: Vec<&str> = addresses.iter().map(|address| &*address.ip).collect();
 
     [
@@ -163,7 +162,7 @@ fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
 
 fn live_disks(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
     let mut disks: Vec<_> = sample.disks.iter().collect();
-    disks.stable_sort_by(|left, right| {
+    disks.sort_by(|left, right| {
         let read_only_first = right.is_read_only.cmp(&left.is_read_only);
         let fullest_first = right.percent().total_cmp(&left.percent());
         read_only_first.then(fullest_first)

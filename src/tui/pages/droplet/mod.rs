@@ -24,7 +24,6 @@ use crate::tui::widgets::{
     Charts, PAGE_ROWS, draw_notes_within, draw_programs, droplet_metrics, panel, scrolled,
     scrolled_text, value,
 };
-use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 /// The operations that the footer offers while they are possible.
@@ -378,7 +377,7 @@ fn draw_live(
 fn draw_history(frame: &mut Frame, area: Rect, context: &Context, member: &Member) -> Rect {
     let [charts, rest] = split_body(area);
     let mut metrics: Vec<Metric> = droplet_metrics().collect();
-    metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
+    metrics.sort_by_key(|metric| *metric != Metric::Cpu);
     for (metric, place) in metrics.iter().zip(place_charts(charts, metrics.len())) {
         Charts::new(context).metric(frame, place, *metric, Some(member));
     }

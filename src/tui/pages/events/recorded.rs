@@ -10,7 +10,6 @@ use crate::control::worker::{Event, EventKind, Witness};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
-use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;
@@ -53,7 +52,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
         replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
     events.extend(assign_ids(FINAL_LOGS, final_logs));
 
-    events.stable_sort_by_key(|event| Reverse(event.at.as_second()));
+    events.sort_by_key(|event| Reverse(event.at.as_second()));
     events
 }
 

@@ -17,7 +17,6 @@ use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
 use crate::tui::widgets::{shorten, wrap};
-use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 #[derive(Debug, Clone)]
@@ -239,7 +238,7 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
     }
 
     // The newest comes first. An incident is sorted as one block, with its heading on top.
-    all.stable_sort_by_key(|row| {
+    all.sort_by_key(|row| {
         let block_time = row.incident().map_or(row.event.at, |index| incidents[index].at);
         let is_heading = matches!(row.place, Place::Heading(_));
         Reverse((block_time.as_second(), row.incident(), is_heading, row.event.at.as_second()))

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::io::logs::{LogLine, LogOrigin, ParsedLine, Severity};
 use crate::model::cluster::DropletId;
 use crate::model::log_summary::{LineFacts, RowKey, is_in_row};
-use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
 /// The most lines that are kept. As many can wait during a pause.
@@ -122,7 +121,7 @@ impl LogBuffer {
         }
 
         let mut counts: Vec<_> = counts.into_values().collect();
-        counts.stable_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts
     }
 }

@@ -35,7 +35,6 @@ use crate::tui::status::figures::Figures;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, draw_placeholder, heading, indented, shorten, wrap};
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
 const PAST: Duration = Duration::from_secs(600);
@@ -316,7 +315,7 @@ impl LogsPage {
         let mut members: Vec<&Member> =
             context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
         // Droplets without lines have no count, and come last.
-        members.stable_sort_by_key(|member| std::cmp::Reverse(errors.get(&member.droplet.id)));
+        members.sort_by_cached_key(|member| std::cmp::Reverse(errors.get(&member.droplet.id)));
 
         let mut entries = Vec::new();
         if self.scope.droplet.is_some() {

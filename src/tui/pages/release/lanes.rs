@@ -14,7 +14,6 @@ use crate::control::recording::{Lane, LaneState};
 use crate::model::cluster::{DropletId, Health, Member, Stage, elapsed};
 use crate::tui::format::{UNKNOWN, fit_name};
 use crate::tui::widgets::{Period, note, panel};
-use crate::util::sort::Sort;
 
 const MAX_NAME: usize = 16;
 
@@ -66,7 +65,7 @@ fn current_state(member: &Member) -> LaneState {
 /// of the old one least.
 fn most_important<'a>(lanes: &'a [VersionLane<'a>], count: usize) -> Vec<&'a VersionLane<'a>> {
     let mut indices: Vec<usize> = (0..lanes.len()).collect();
-    indices.stable_sort_by_key(|index| (!lanes[*index].is_new, lanes[*index].member.is_none()));
+    indices.sort_by_key(|index| (!lanes[*index].is_new, lanes[*index].member.is_none()));
     indices.truncate(count);
     indices.sort_unstable();
     indices.into_iter().map(|index| &lanes[index]).collect()
@@ -93,7 +92,7 @@ impl<'a> Comparison<'a> {
         }
 
         // The base droplet comes first, then the oldest.
-        lanes.stable_sort_by_key(|lane| {
+        lanes.sort_by_key(|lane| {
             let is_base = lane.member.map(|member| member.droplet.id) == self.observation.base;
             (!is_base, lane.created_at.as_second(), lane.name)
         });

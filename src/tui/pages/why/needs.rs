@@ -15,7 +15,6 @@ use crate::tui::headline::describe_time;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 const MAX_LABEL: usize = 20;
 const MAX_BAR: usize = 60;
@@ -178,7 +177,7 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
         rows.push(minimum_row(context));
     }
 
-    rows.stable_sort_by_key(|row| std::cmp::Reverse(row.droplets()));
+    rows.sort_by_key(|row| std::cmp::Reverse(row.droplets()));
     rows
 }
 

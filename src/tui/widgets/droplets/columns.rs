@@ -6,7 +6,6 @@ use crate::model::cluster::{Member, Metric, Scope, Unit};
 use crate::tui::live::Live;
 use crate::tui::widgets::value;
 use crate::util::amount::dollars;
-use crate::util::sort::Sort;
 
 pub(super) const SPACING: u16 = 2;
 
@@ -218,7 +217,7 @@ impl DropletTable<'_> {
         let mut metrics = Metric::ALL.to_vec();
         metrics.retain(|metric| metric.scope() == Scope::Droplet && wanted.contains(metric));
         // The decisive metrics come first, and CPU leads its group.
-        metrics.stable_sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
+        metrics.sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
 
         let room = match width {
             ..70 => 1,

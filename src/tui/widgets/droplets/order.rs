@@ -12,7 +12,6 @@ use crate::tui::status::figures::Figures;
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 use crate::tui::widgets::live::level;
-use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
 /// Returns the droplets that match the filter. In the past, these are the droplets of that moment.
@@ -32,7 +31,7 @@ pub(super) fn sort<'a>(
     let key = |member| SortKey::new(member, column, context, outliers);
     let mut keyed: Vec<(SortKey, &Member)> =
         members.into_iter().map(|member| (key(member), member)).collect();
-    keyed.stable_sort_by(|(left, _), (right, _)| left.compare(right, context.settings.is_reversed));
+    keyed.sort_by(|(left, _), (right, _)| left.compare(right, context.settings.is_reversed));
     keyed.into_iter().map(|(_, member)| member).collect()
 }
 

@@ -29,7 +29,6 @@ use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_sh
 use crate::model::cluster::{Droplet, Observation, short_list};
 use crate::model::policy::Refusal;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 use crate::util::text::escape;
 use rolling::RollingCommand;
 use stdin::{check_unused_input, read_input};
@@ -347,7 +346,7 @@ fn describe(results: &[DropletResult<'_>], style: Style) -> String {
     }
 
     let mut groups = group_equal_results(results);
-    groups.stable_sort_by_key(|group| {
+    groups.sort_by_key(|group| {
         let has_failed = group.result.exit != Ok(0);
         (has_failed, Reverse(group.droplets.len()))
     });

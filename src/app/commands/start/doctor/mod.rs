@@ -43,7 +43,6 @@ use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 
 #[derive(Debug, Clone, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
@@ -114,7 +113,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         };
         return Box::pin(log_in_and_report(login, found, observation, session, console)).await;
     }
-    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
     if args.fix
         && has_half_done_work(observation)
@@ -288,7 +287,7 @@ async fn log_in_and_report(
         survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
         found.extend(survey.problems());
     }
-    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
     if !console.is_interactive() {
         for survey in &surveys {

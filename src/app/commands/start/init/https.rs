@@ -13,7 +13,6 @@ use crate::control::setup::{
 };
 use crate::io::cloud::{AccountCertificate, Cloud, CloudErrorKind};
 use crate::model::cluster::{LoadBalancer, elapsed};
-use crate::util::sort::Sort;
 
 const EXPIRES_SOON: Duration = Duration::from_secs(30 * 86_400);
 
@@ -48,7 +47,7 @@ impl Https {
     /// Returns names that a request can be sent to, with `www` for a wildcard.
     pub fn hosts(&self) -> Vec<String> {
         let mut domains = self.domains.clone();
-        domains.stable_sort_by_key(|domain| domain.starts_with('*'));
+        domains.sort_by_key(|domain| domain.starts_with('*'));
         let hosts: Vec<String> =
             domains.iter().map(|domain| domain.replacen('*', "www", 1)).collect();
         distinct(&hosts)

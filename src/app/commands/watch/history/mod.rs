@@ -34,7 +34,6 @@ use crate::model::cluster::{DropletId, ScalingRecord};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
 use crate::util::amount::plural;
-use crate::util::sort::Sort;
 use cloud::CloudHistory;
 use own::Identity;
 use queue_workers::LaterDeletions;
@@ -98,7 +97,7 @@ pub async fn run(
         start_if_full(Path::new(SERVICE_FOLDER), &of_service),
     );
     records.extend(of_service);
-    records.stable_sort_by_key(|record| record.at);
+    records.sort_by_key(|record| record.at);
     let tail = Tail::new(&folder);
     records.retain(|record| is_of_cluster(record, cluster));
 
@@ -366,7 +365,7 @@ fn merge(
     entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
     entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
 
-    entries.stable_sort_by_key(HistoryEntry::at);
+    entries.sort_by_key(HistoryEntry::at);
     entries
 }
 

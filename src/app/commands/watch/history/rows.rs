@@ -17,7 +17,6 @@ use crate::model::cluster::{
     ReleaseState, ScalingRecord, Tag, TagValue, Version, elapsed, format_duration,
 };
 use crate::model::release::PastRelease;
-use crate::util::sort::Sort;
 use crate::util::text::fit_name;
 
 /// The widest list of names in a row. It needs a limit, as one scale-up can add dozens of droplets.
@@ -132,7 +131,7 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
     }
 
     let mut operations: Vec<RecordedOperation> = by_id.into_values().collect();
-    operations.stable_sort_by_key(|operation| operation.first.at);
+    operations.sort_by_key(|operation| operation.first.at);
     operations
 }
 
@@ -227,7 +226,7 @@ pub fn summary(
         rows.push((entry.at(), row));
     }
 
-    rows.stable_sort_by_key(|(at, _)| *at);
+    rows.sort_by_key(|(at, _)| *at);
     rows.into_iter().map(|(_, row)| row).collect()
 }
 

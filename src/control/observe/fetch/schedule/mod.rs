@@ -28,7 +28,6 @@ use crate::io::cloud::{Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Metric, Observation, Source, Timing, elapsed,
 };
-use crate::util::sort::Sort;
 
 /// Displayed metrics are not worth their requests if they would be older than this many steps of at
 /// least a minute.
@@ -303,7 +302,7 @@ impl FetchSchedule {
         });
 
         let recently_read = droplets.len() - jobs.len();
-        jobs.stable_sort_by_key(|job| job.fetched_at);
+        jobs.sort_by_key(|job| job.fetched_at);
         jobs.truncate(MAX_DISKS.saturating_sub(recently_read));
 
         // Mark the disk jobs as just fetched, so that they are the least overdue of all jobs.

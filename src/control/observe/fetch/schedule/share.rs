@@ -6,7 +6,6 @@ use super::{DueJob, FetchSchedule, HOUR};
 use crate::control::observe::fetch::job::Job;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Observation, Timing, elapsed};
-use crate::util::sort::Sort;
 
 /// The share of the hourly requests that metrics may use. The rest is for droplets and operations.
 /// Requests of other users of the token are subtracted before.
@@ -54,7 +53,7 @@ impl FetchSchedule {
         budget: f64,
     ) -> Vec<Job> {
         // Recent samples, which decisions depend on, come before the history.
-        jobs.stable_sort_by_key(|due| (due.job.span(), due.fetched_at));
+        jobs.sort_by_key(|due| (due.job.span(), due.fetched_at));
 
         let mut affordable = Vec::new();
         let mut requests = 0.0;

@@ -33,7 +33,6 @@ use crate::control::worker::command::Command;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
 use crate::model::findings::{Level, Notice, WatchedProblems};
-use crate::util::sort::Sort;
 
 /// How often the task checks what is due. It also is the shortest time between two batches, so that
 /// scrolling costs little.
@@ -388,7 +387,7 @@ impl AccountTask {
             }
         };
 
-        history.stable_sort();
+        history.sort();
         for entry in &history {
             let is_known = memory.pool_history.binary_search(entry).is_ok();
             if is_known {

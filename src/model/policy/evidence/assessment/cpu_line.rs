@@ -2,7 +2,6 @@
 //! line to where the processors are full.
 
 use crate::model::cluster::quantile;
-use crate::util::sort::Sort;
 
 /// The smallest ratio between busy and quiet loads from which a slope can be measured.
 const LEAST_GROWTH: f64 = 1.3;
@@ -37,7 +36,7 @@ pub(crate) struct CpuLine {
 impl CpuLine {
     /// Draws a line through the medians of the quietest and the busiest quarter.
     pub fn fit(mut points: Vec<CpuPoint>) -> Option<Self> {
-        points.stable_sort_by(|left, right| left.load.total_cmp(&right.load));
+        points.sort_by(|left, right| left.load.total_cmp(&right.load));
         let quarter = points.len().div_ceil(4);
         let quiet = CpuPoint::median(&points[..quarter])?;
         let busy = CpuPoint::median(&points[points.len() - quarter..])?;

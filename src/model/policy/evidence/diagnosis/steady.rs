@@ -10,7 +10,6 @@ use crate::model::policy::rule::forecast::TOLERANCE;
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::rule::target::round_up;
 use crate::model::policy::{Need, Rule};
-use crate::util::sort::Sort;
 
 /// The shortest period over which a load counts as steady.
 pub const STEADY_SAMPLES: usize = 18;
@@ -138,7 +137,7 @@ fn noise_of_requests(observation: &Observation) -> f64 {
 /// little. The two largest ones may be a real change.
 fn noise(values: &[f64]) -> f64 {
     let mut squares: Vec<f64> = values.windows(2).map(|pair| (pair[1] - pair[0]).powi(2)).collect();
-    squares.stable_sort_by(f64::total_cmp);
+    squares.sort_by(f64::total_cmp);
     let largest_kept = squares[squares.len() - 3];
     let limited: Vec<f64> = squares.iter().map(|square| square.min(largest_kept)).collect();
     (mean(&limited) / 2.0).sqrt()

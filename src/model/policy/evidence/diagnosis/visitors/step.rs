@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use super::Evidence;
 use super::trouble::TroubleSign;
 use crate::model::cluster::{FEW_RESPONSES, Observation, Responses};
-use crate::util::sort::Sort;
 
 /// How many steps of responses and health checks are read: six hours of trouble, and the six hours
 /// before it.
@@ -101,7 +100,7 @@ pub(crate) fn is_mostly_served(responses: &Responses) -> bool {
 
 /// Returns the highest load that these loads without trouble vouch for.
 pub(crate) fn known_good_load(mut loads: Vec<f64>) -> Option<f64> {
-    loads.stable_sort_by(|left, right| right.total_cmp(left));
+    loads.sort_by(|left, right| right.total_cmp(left));
     loads.get(KNOWN_GOOD_RANK - 1).copied()
 }
 
