@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossterm::event::{Event, KeyCode};
+use dropscale::app::commands::parse_palette;
 use dropscale::tui::App;
 use dropscale::tui::fixtures::{self, Fixture};
 use ratatui::backend::TestBackend;
@@ -24,9 +25,9 @@ fn main() {
         ("confirmation", "d"),
     ] {
         let state = Fixture::new(1000).findings().build();
-        let mut app = App::showing(Arc::new(state), fixtures::options());
+        let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
         for key in keys.chars() {
-            app.handle_event(&Event::Key(KeyCode::Char(key).into()));
+            app.handle_input(&Event::Key(KeyCode::Char(key).into()));
         }
         let time = measure(|frame| app.draw(frame));
         println!(
@@ -42,11 +43,11 @@ fn main() {
 /// Returns the mean time of a press of `d` in the open dialog, with its frame.
 fn measure_press(droplets: usize) -> Duration {
     let state = Fixture::new(droplets).max(1000).build();
-    let mut app = App::showing(Arc::new(state), fixtures::options());
+    let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
     let press = Event::Key(KeyCode::Char('d').into());
-    app.handle_event(&press);
+    app.handle_input(&press);
     measure(|frame| {
-        app.handle_event(&press);
+        app.handle_input(&press);
         app.draw(frame);
     })
 }

@@ -12,11 +12,12 @@ use std::{fs, io};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use crossterm::event::{Event, KeyCode};
-use dropscale::findings::Level;
-use dropscale::live::MAX_STREAMS;
-use dropscale::recording::{
+use dropscale::app::commands::parse_palette;
+use dropscale::control::recording::{
     LiveRecorder, Playback, RecordedPeriod, RecordingKey, find_incidents, read_live,
 };
+use dropscale::io::live::MAX_STREAMS;
+use dropscale::model::findings::Level;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{App, RecordedPast};
 use dropscale::worker::PastMetrics;
@@ -75,10 +76,10 @@ fn browse(events: i64) -> io::Result<[Duration; 2]> {
     recording.read(folder.path(), RecordingKey::new(API, "web", None), [0, i64::MAX])?;
     let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
     let incidents = Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, now));
-    let mut app = App::showing(state, fixtures::options());
+    let mut app = App::open(state, fixtures::options(), parse_palette);
     app.set_past(RecordedPast { replay, incidents, ..RecordedPast::default() });
     let mut press = |key| {
-        app.handle_event(&Event::Key(KeyCode::Char(key).into()));
+        app.handle_input(&Event::Key(KeyCode::Char(key).into()));
         let Ok(_) = terminal.draw(|frame| app.draw(frame));
     };
     press('e');

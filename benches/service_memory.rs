@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use dropscale::cluster::Nonce;
 use dropscale::config::parse_str;
-use dropscale::control::worker::{self, ClusterSetup, Setup};
-use dropscale::hook::{ClusterSettings, Processes, SharedSettings};
-use dropscale::recording::{Recorder, RecordingLimits, record_live, record_state};
+use dropscale::control::recording::{Recorder, RecordingLimits, record_live, record_state};
+use dropscale::io::hook::{ClusterSettings, Processes, SharedSettings};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
+use dropscale::worker::{self, ClusterSetup, Setup};
 use jiff::Timestamp;
 
 /// About ten droplets, with two waves a day.

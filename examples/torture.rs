@@ -5,6 +5,9 @@
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
+#[path = "../tests/driving.rs"]
+#[expect(dead_code, reason = "the actors only need some of the commands")]
+mod driving;
 #[path = "../tests/random"]
 mod random {
     #[expect(dead_code, reason = "only another suite knows when data is missing")]

@@ -8,6 +8,9 @@
 
 #[path = "../tests/release/cases.rs"]
 mod cases;
+#[path = "../tests/driving.rs"]
+#[expect(dead_code, reason = "the cases only release")]
+mod driving;
 
 use std::thread;
 

@@ -30,43 +30,36 @@
 //!
 //! # Stability
 //!
-//! A program that uses what these pages show keeps compiling with later versions. The types here
-//! therefore get no new fields or variants, and newer features exist only in the program.
-//!
-//! Items marked `#[doc(hidden)]` are only there for dropscale's own tests. They can change or
-//! disappear in any version, unless an earlier version documented them.
+//! The example above and the paths of the eight modules that this page names stay, but their items
+//! can change in any version, and everything else in the library is internal.
+
+#![allow(private_interfaces)]
 
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
 
 // `model` has the rules, without I/O. `io` reaches the outside world, and `control` uses both to read and
-// change a cluster. `app` and `tui` are what people start. `compat` only keeps the released paths and
-// types, so the program's own code is never there.
-mod app;
-mod compat;
+// change a cluster. `app` and `tui` are what people start. The hidden folders are only public for
+// the binary and the tests.
+#[doc(hidden)]
+pub mod app;
+#[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
 pub mod control;
-mod io;
-mod model;
+#[doc(hidden)]
+pub mod io;
+#[doc(hidden)]
+pub mod model;
 pub mod simulator;
+#[doc(hidden)]
 pub mod tui;
-mod util;
+#[doc(hidden)]
+pub mod util;
 
-#[doc(hidden)]
-pub use app::commands::VirtualDemo;
-#[doc(hidden)]
-pub use app::commands::outputs::CommandOutputs;
-#[doc(hidden)]
-pub use app::service::NotificationFeed;
-#[doc(hidden)]
-pub use compat::commands as cli;
-pub use compat::glossary;
-pub use compat::{commands, observe, policy, scaling, setup, worker};
-#[doc(hidden)]
-pub use control::recording;
-pub use control::{backtest, doctor, journal};
-pub use io::{cloud, logs, ssh, trace};
-#[doc(hidden)]
-pub use io::{hook, live};
-pub use model::{cluster, findings, release};
+#[doc(inline)]
+pub use control::{backtest, observe, scaling, worker};
+#[doc(inline)]
+pub use io::cloud;
+#[doc(inline)]
+pub use model::{cluster, policy};

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use dropscale::commands;
+use dropscale::app::commands;
 
 fn main() -> ExitCode {
     commands::complete();

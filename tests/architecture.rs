@@ -49,14 +49,6 @@ fn modules() -> Vec<String> {
     table.lines().skip(2).flat_map(of_row).collect()
 }
 
-/// The only imports of `compat`, by file. Two released outputs hold released inputs, and `tui`
-/// cannot have a stand-in, since the folder has its public name.
-const COMPAT_IMPORTS: [(&str, &str); 3] = [
-    ("control/scaling/kind.rs", "compat::scaling as released;"),
-    ("control/worker/control_loop/state.rs", "compat::scaling as released;"),
-    ("tui/mod.rs", "compat::tui::"),
-];
-
 #[test]
 fn imports_point_one_way() {
     let modules = modules();
@@ -76,10 +68,6 @@ fn imports_point_one_way() {
         }
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         for import in code.split("crate::").skip(1) {
-            if COMPAT_IMPORTS.iter().any(|(name, start)| file == *name && import.starts_with(start))
-            {
-                continue;
-            }
             assert!(
                 place(import) <= place(&file.replace('/', "::")),
                 "{file} imports {import:.40}"

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, Cloud};
 use dropscale::cluster::{Droplet, LogSource};
-use dropscale::logs::{
+use dropscale::io::logs::{
     Collector, LogBatch, LogEnd, LogLine, LogQuery, LogReader, LogReport, LogSink, Severity,
 };
 use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};

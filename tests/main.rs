@@ -17,6 +17,7 @@ mod backtest;
 mod common;
 mod config;
 mod docs;
+mod driving;
 mod jobs;
 mod logs;
 mod observe;

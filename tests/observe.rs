@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::driving;
 use dropscale::cloud::{Clock, NewLoadBalancer};
 use dropscale::cluster::{ClusterSpec, LoadSample, Metric, Observation};
 use dropscale::config;
@@ -48,16 +49,16 @@ impl Stage {
     }
 
     /// Returns an observer with the timing of a real account.
-    fn slow_observer(&self) -> Observer<SimulatedCloud> {
+    fn slow_observer(&self) -> Observer {
         let spec = self.world.with(|world| world.scenario().cluster_spec());
         let selection = MetricSelection {
             essential: vec![Metric::Cpu, Metric::Requests],
             ..MetricSelection::default()
         };
-        Observer::new(Arc::clone(&self.cloud), Arc::new(spec), selection)
+        driving::observer(Arc::clone(&self.cloud), Arc::new(spec), selection)
     }
 
-    fn observer(&self, range: Duration) -> Observer<SimulatedCloud> {
+    fn observer(&self, range: Duration) -> Observer {
         let config = config::parse_str(include_str!("../assets/demo.toml"), "demo.toml").unwrap();
         let shown = Metric::ALL.to_vec();
         let wanted = MetricSelection {
@@ -66,7 +67,7 @@ impl Stage {
             range,
             ..MetricSelection::default()
         };
-        Observer::new(Arc::clone(&self.cloud), Arc::clone(&config.cluster().spec), wanted)
+        driving::observer(Arc::clone(&self.cloud), Arc::clone(&config.cluster().spec), wanted)
     }
 
     /// Returns the number of requests for metrics.
@@ -189,7 +190,8 @@ async fn a_forecast_gets_the_requests_of_two_weeks_and_a_new_observer_the_same()
         has_forecast: true,
         ..MetricSelection::default()
     };
-    let observer = || Observer::new(Arc::clone(&stage.cloud), Arc::clone(&spec), selection.clone());
+    let observer =
+        || driving::observer(Arc::clone(&stage.cloud), Arc::clone(&spec), selection.clone());
     let mut running = observer();
     for _ in 0..30 {
         running.observe().await.unwrap();
@@ -214,7 +216,7 @@ async fn a_load_balancer_that_was_replaced_by_renaming_is_not_used_any_more() {
     let spec = Arc::new(stage.world.with(|world| world.scenario().cluster_spec()));
     let observer = |load_balancer: &str| {
         let spec = ClusterSpec { load_balancer: load_balancer.to_owned(), ..(*spec).clone() };
-        Observer::new(Arc::clone(&stage.cloud), Arc::new(spec), MetricSelection::default())
+        driving::observer(Arc::clone(&stage.cloud), Arc::new(spec), MetricSelection::default())
     };
     let mut by_name = observer(&spec.load_balancer);
     let old = by_name.read().await.unwrap().load_balancer.unwrap();
@@ -278,7 +280,7 @@ async fn readings_after_traffic(
     let spec = stage.world.with(|world| world.scenario().cluster_spec());
     let selection =
         MetricSelection { essential: vec![Metric::ResponseTime], ..MetricSelection::default() };
-    let mut observer = Observer::new(Arc::clone(&stage.cloud), Arc::new(spec), selection);
+    let mut observer = driving::observer(Arc::clone(&stage.cloud), Arc::new(spec), selection);
     for minute in 0..90 {
         if let Some(series) = fault.filter(|_| minute == 35) {
             stage.world.with(|world| {

@@ -4,11 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::setup::{Builder, Cluster, Configured, Inventory, SetupError, Wishes, propose};
+use dropscale::control::setup::{
+    Builder, Cluster, Configured, Inventory, SetupError, Wishes, propose,
+};
 use dropscale::simulator::{
     ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
 };
+use dropscale::worker::cancelled_by;
 use jiff::Timestamp;
+use tokio_util::sync::CancellationToken;
 
 use crate::sample::{pairs, sample};
 
@@ -49,7 +53,7 @@ impl Account {
             }
             let inventory = Inventory::read(&cloud).await?;
             let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
-            builder.build(&proposal, power_off, std::future::pending()).await
+            builder.build(&proposal, power_off, &CancellationToken::new()).await
         };
         tokio::time::timeout(PATIENCE, work).await.ok()
     }
@@ -104,7 +108,7 @@ async fn health_checks_that_cannot_be_read_are_reported() {
         let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
         let say = |text: &str| text.clone_into(&mut said.lock().unwrap());
         let cluster = Builder::new(&cloud, &say)
-            .build(&proposal, false, std::future::pending())
+            .build(&proposal, false, &CancellationToken::new())
             .await
             .unwrap();
         assert!(
@@ -200,7 +204,8 @@ async fn a_snapshot_that_was_finished_during_the_confirmation_is_not_taken_again
         propose(&inventory, &Wishes::default(), &Configured::default()).unwrap()
     };
     let (builder, proposal) = (Builder::new(&cloud, &|_| {}), propose().await);
-    let mut interrupted = Box::pin(builder.build(&proposal, false, std::future::pending()));
+    let stop = CancellationToken::new();
+    let mut interrupted = Box::pin(builder.build(&proposal, false, &stop));
     let is_taking =
         || account.world.with(|world| world.all_actions().any(|action| action.kind == "snapshot"));
     while !is_taking() {
@@ -209,7 +214,7 @@ async fn a_snapshot_that_was_finished_during_the_confirmation_is_not_taken_again
     drop(interrupted);
     let proposal = propose().await;
     tokio::time::sleep(PATIENCE).await;
-    builder.build(&proposal, false, std::future::pending()).await.unwrap();
+    builder.build(&proposal, false, &CancellationToken::new()).await.unwrap();
     assert_eq!(account.resources(), COMPLETE);
 }
 
@@ -221,7 +226,9 @@ async fn a_droplet_is_powered_on_again_when_the_user_stops_the_snapshot() {
         let inventory = Inventory::read(&cloud).await.unwrap();
         let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
         let stop = tokio::time::sleep(Duration::from_secs(seconds));
-        let result = Builder::new(&cloud, &|_| {}).build(&proposal, true, stop).await;
+        let builder = Builder::new(&cloud, &|_| {});
+        let result =
+            cancelled_by(stop, async |stop| builder.build(&proposal, true, &stop).await).await;
         assert!(result.is_ok() || result == Err(SetupError::Stopped), "{result:?}");
         tokio::time::sleep(PATIENCE).await;
         assert!(

@@ -3,4 +3,4 @@
 
 pub mod commands;
 pub(crate) mod program;
-pub(crate) mod service;
+pub mod service;

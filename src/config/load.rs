@@ -141,6 +141,22 @@ pub(crate) fn load_ignoring_hooks(
     Ok(ProgramConfig::load(flags, environment)?.config)
 }
 
+/// Loads the configuration. Flags override environment variables, and these override the file.
+pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
+    Ok(ProgramConfig::load(flags, environment)?.config)
+}
+
+/// Loads the configuration to which a cluster will be added.
+pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
+    Ok(ProgramConfig::load_existing(flags, environment)?.config)
+}
+
+/// Reads a configuration without flags and environment variables. `file_name` appears in error
+/// messages.
+pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
+    Ok(ProgramConfig::parse(text, file_name)?.config)
+}
+
 /// Returns the configuration if it is valid and has no cluster. After `None`, call
 /// [`ProgramConfig::load`] to get the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {

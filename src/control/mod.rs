@@ -7,7 +7,7 @@
 pub mod backtest;
 pub mod doctor;
 pub mod journal;
-pub(crate) mod next;
+pub mod next;
 pub mod observe;
 pub mod recording;
 pub mod scaling;

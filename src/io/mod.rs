@@ -5,7 +5,7 @@ pub mod cloud;
 pub mod hook;
 pub mod live;
 pub mod logs;
-pub(crate) mod multiplexer;
+pub mod multiplexer;
 pub(crate) mod sources;
 pub mod ssh;
 pub mod trace;

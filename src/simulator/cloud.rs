@@ -59,7 +59,16 @@ impl SimulatedCloud {
         Self { hooks, ..self }
     }
 
-    /// Sets the cluster settings for which the published library types have no parameter.
+    /// Returns what runs the user's programs.
+    pub fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::clone(&self.hooks)
+    }
+
+    pub fn cluster_settings(&self) -> SharedSettings {
+        self.settings.clone()
+    }
+
+    /// Sets the settings of the clusters that are controlled through this client.
     #[doc(hidden)]
     #[must_use]
     pub fn with_settings(self, settings: SharedSettings) -> Self {
@@ -520,14 +529,6 @@ impl Cloud for SimulatedCloud {
             let created_at = jiff::Timestamp::from_millisecond(balancer.created_at_ms).ok();
             BalancerBilling { created_at, is_network: balancer.is_network }
         })
-    }
-
-    fn hooks(&self) -> Arc<dyn Hooks> {
-        Arc::clone(&self.hooks)
-    }
-
-    fn cluster_settings(&self) -> SharedSettings {
-        self.settings.clone()
     }
 
     fn clock(&self) -> &ServerClock {

@@ -50,26 +50,15 @@ pub use app::App;
 pub(crate) use command::{CommandError, Request, limits_until};
 pub use demo::DemoVersions;
 pub use event_loop::TuiExit;
-pub(crate) use event_loop::{TerminalSettings, show};
+pub use event_loop::{TerminalSettings, show};
 pub use feeds::live_feed::LiveRequest;
 pub use feeds::log_feed::LogRequest;
 #[doc(hidden)]
 pub use feeds::replay_feed::RecordedPast;
-pub(crate) use live::Live;
 pub use options::Options;
 pub(crate) use tab::Tab;
 pub use terminal::TuiError;
 pub(crate) use terminal::has_shell;
 pub(crate) use theme::appearance::{Appearance, ThemeChoice};
 pub use theme::{Colors, Theme, ThemeError};
-pub(crate) use view::{Context, Settings, Target, Targets};
-
-use crate::compat::tui::ReleasedState;
-#[doc(hidden)]
-pub use crate::compat::tui::cluster_flag;
-pub use crate::compat::tui::{Task, run};
-pub use crate::config::keymap::Keymap;
-#[doc(hidden)]
-pub use crate::io::multiplexer::OuterTerminal;
-#[doc(hidden)]
-pub use crate::util::text::is_utf8;
+pub use view::Context;

@@ -21,7 +21,7 @@ pub use super::task::Task;
 use super::widgets::highlight_commands;
 use super::{Options, Theme};
 use crate::config::column::{self, Column};
-use crate::config::keymap::{KeyAction, KeyContext, released};
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{Config, VariableSettings};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
@@ -156,12 +156,9 @@ pub trait View {
 /// An action with one or two words for the footer.
 pub type Hint = (KeyAction, &'static str);
 
-/// The library has released a struct of this name, which `compat` keeps.
-pub type Context<'a> = ViewContext<'a>;
-
 /// Everything that a view sees.
 #[derive(Clone, Copy)]
-pub struct ViewContext<'a> {
+pub struct Context<'a> {
     /// The state that is shown.
     pub state: &'a AppState,
     pub cluster: &'a ClusterState,
@@ -431,10 +428,7 @@ impl From<Command> for Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
     /// A key hint or a button.
-    #[expect(private_interfaces, reason = "other programs cannot name this variant")]
     Press(KeyAction),
-    /// What the library released instead of `Press`. The program does not use it.
-    Key(released::KeyAction),
     Tab(Tab),
     /// A row, by the id of what it shows.
     Row(u64),

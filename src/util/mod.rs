@@ -9,7 +9,7 @@ pub(crate) mod message;
 pub(crate) mod month;
 pub(crate) mod sandbox;
 pub(crate) mod suggest;
-pub(crate) mod text;
+pub mod text;
 pub(crate) mod toml_text;
 pub(crate) mod writer;
 pub(crate) mod zone;

@@ -5,17 +5,15 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Nonce};
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{
-    self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup,
-};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
 use dropscale::policy::Policy;
+use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{
     ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
 };
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::tui::screen::{Screen, snapshot};

@@ -6,6 +6,7 @@ use dropscale::scaling::{Change, Outcome};
 use tokio::time::{Instant, sleep};
 
 use super::site::{MINUTE, Site, TARGET};
+use crate::driving::Drive;
 use crate::sample::sample;
 
 const BROKEN: &str = "boot.ready_after = '24h'\nworkload.base = 210.0";

@@ -1,18 +1,19 @@
 //! A cluster at DigitalOcean's pace, and what a person or the service does with it.
 
+use crate::driving;
+use crate::driving::Drive;
 use crate::simulation::Simulation;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::NotificationFeed;
-use dropscale::cloud::Cloud;
+use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::ScalingRecord;
-use dropscale::control::worker::{Handle, start};
-use dropscale::doctor::{Facts, Program, diagnose};
+use dropscale::control::doctor::{Facts, Program, diagnose};
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
+use dropscale::worker::{Handle, start};
 use tokio::time::{sleep, timeout};
 
 pub const MINUTE: Duration = Duration::from_secs(60);
@@ -77,9 +78,9 @@ impl Site {
         }
     }
 
-    pub fn controller(&self) -> Controller<SimulatedCloud> {
+    pub fn controller(&self) -> Controller {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
-        Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
+        driving::controller(self.cloud.clone(), spec, policy, self.nonces.clone())
     }
 
     /// Returns the problems that `doctor` finds, one in each line.
@@ -123,7 +124,7 @@ impl Site {
         let kept = Arc::clone(&outcomes);
         let report =
             move |state: &OperationState| kept.lock().unwrap().extend(state.outcome.clone());
-        let release = controller.release(&deployment, &|_| {}, Arc::new(report), pending());
+        let release = controller.deploy(&deployment, &|_| {}, Arc::new(report), pending());
         let end = timeout(MINUTE * 180, Box::pin(release)).await;
         let result =
             end.map_or(Err(ReleaseError::Blocked("for hours".to_owned())), |end| end.result);

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use dropscale::cluster::{Droplet, DropletId, LoadBalancerSeries};
-use dropscale::control::worker::Replacement;
 use dropscale::scaling::RollingTask;
 use dropscale::simulator::{LastingFault, RequestKind, Traffic};
 use dropscale::worker::ReleaseError;
+use dropscale::worker::Replacement;
 use futures::FutureExt;
 use tokio::time::sleep;
 
 use super::site::{FORECAST, MINUTE, Site, TARGET};
+use crate::driving::Drive;
 use crate::sample::{pairs, sample};
 
 const THRESHOLDS: &str = "scale_up.cpu = 80\nscale_down.cpu = 30";

@@ -616,27 +616,6 @@ fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks(
 }
 
 #[test]
-fn the_library_still_names_pages_and_operations_by_words() {
-    use crossterm::event::KeyCode;
-
-    let keymap = dropscale::tui::Keymap::default();
-    for (name, key, action) in [
-        ("chart", 'c', r#"Page("chart")"#),
-        ("power_on", 'P', r#"Operate("power_on")"#),
-        ("take_back", 't', "TakeBack"),
-    ] {
-        let binding = keymap.bindings().iter().find(|binding| binding.name == name).unwrap();
-        let context = binding.contexts[0];
-        let pressed = KeyCode::Char(key).into();
-
-        assert_eq!(format!("{:?}", binding.action), action);
-        assert_eq!(keymap.action(context, false, &pressed), Some(binding.action));
-        assert_eq!(keymap.key(context, binding.action), Some(key.to_string()));
-        assert_eq!(keymap.keys(binding), key.to_string());
-    }
-}
-
-#[test]
 fn the_words_of_other_autoscalers_lead_to_our_names() {
     for (line, own) in [
         ("cooldown = 120", "`scaling_interval`"),

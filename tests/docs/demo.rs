@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::VirtualDemo;
+use dropscale::app::commands::VirtualDemo;
+use dropscale::app::commands::parse_palette;
 use dropscale::cluster::Metric;
 use dropscale::tui::{App, Options, fixtures};
 use ratatui::Terminal;
@@ -37,8 +38,8 @@ async fn record() -> Vec<(Screens, (f64, usize))> {
         let screens = BACKGROUNDS.each_ref().map(|page| {
             let options =
                 Options { clock: demo.clock.clone(), range: demo.range, ..page.options() };
-            let Ok(_) =
-                terminal.draw(|frame| App::showing(Arc::clone(&state), options).draw(frame));
+            let Ok(_) = terminal
+                .draw(|frame| App::open(Arc::clone(&state), options, parse_palette).draw(frame));
             terminal.backend().buffer().clone()
         });
         frames.push((screens, (requests, count)));

@@ -12,12 +12,11 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use dropscale::app::commands::command_line;
 use dropscale::cluster::{Metric, tags_markdown};
-use dropscale::commands::command_line;
+use dropscale::config::keymap::Keymap;
 use dropscale::config::{Fallback, FieldInfo, example_file, fields, parse_str};
-use dropscale::glossary;
 use dropscale::policy::{ForecastMode, Policy, Thresholds};
-use dropscale::tui::Keymap;
 
 use crate::common::files_in;
 
@@ -101,13 +100,8 @@ fn row(field: &FieldInfo) -> String {
 }
 
 #[test]
-fn the_interface_page_contains_every_key_and_term() {
+fn the_interface_page_contains_every_key() {
     assert_generated("docs/interface.md", &[("keys", &Keymap::default().markdown())]);
-
-    let page = fs::read_to_string(project("docs/interface.md")).unwrap();
-    for (term, meaning) in glossary::TERMS {
-        assert!(page.contains(&format!("| {term} | {meaning} |")), "{term}");
-    }
 }
 
 #[test]

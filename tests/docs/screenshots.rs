@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use crossterm::event::{Event, KeyCode};
+use dropscale::app::commands::parse_palette;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::{App, Options};
 use ratatui::Terminal;
@@ -52,10 +53,10 @@ fn draw(
     options: Options,
 ) -> Buffer {
     let state = Arc::new(fixture.build());
-    let mut app = App::showing(Arc::clone(&state), options);
+    let mut app = App::open(Arc::clone(&state), options, parse_palette);
     app.stop_time_at(std::time::Instant::now());
     if let Some(key) = key {
-        app.handle_event(&Event::Key(KeyCode::Char(key).into()));
+        app.handle_input(&Event::Key(KeyCode::Char(key).into()));
     }
     if key == Some('T') {
         app.add_logs(failing_droplet(&state));

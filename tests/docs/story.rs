@@ -6,11 +6,11 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::VirtualDemo;
-use dropscale::control::worker::AppState;
+use dropscale::app::commands::VirtualDemo;
 use dropscale::simulator::Scenario;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::AppState;
 use jiff::Timestamp;
 use regex::Regex;
 

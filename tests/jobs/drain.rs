@@ -10,6 +10,7 @@ use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::{BACKLOG, workers, workers_in};
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::sample;
 use crate::scaling::bench::{Bench, pending as operation};
@@ -414,7 +415,7 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
         (Change::Up(1), "3 droplets for $18.00/mo"),
     ] {
         let plan = change.plan(&seen, &bench.spec, &bench.policy, despite_cooldown).unwrap();
-        assert!(plan.text.contains(total), "{}", plan.text);
+        assert!(plan.text.to_string().contains(total), "{}", plan.text);
     }
 }
 
@@ -424,7 +425,7 @@ async fn a_replaced_worker_finishes_its_jobs_while_the_new_one_works() {
     let bench = workers(1, BACKLOG);
     bench.set_backlog("500");
     let clone = bench.look().await.members.pop().unwrap().droplet;
-    let mut replacement = dropscale::control::worker::Replacement::new(clone, false);
+    let mut replacement = dropscale::worker::Replacement::new(clone, false);
 
     let mut controller = bench.controller();
     let end = controller.replace_clone(&mut replacement, std::sync::Arc::new(|_| {})).await;

@@ -13,11 +13,11 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use dropscale::config::parse_str;
-use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::{Controller, Evaluation};
 use tokio::time::{Instant, sleep};
 
 pub use crate::common::workers_configuration as configuration;
+use crate::driving::Drive;
 use crate::random::actors::run::queue_workers::{Queue, Workers, use_workers};
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
@@ -63,11 +63,7 @@ impl Bench {
 
     /// Runs autoscaling for a while, and checks that it interrupts no job. Returns the last
     /// evaluation.
-    pub async fn autoscale(
-        &self,
-        controller: &mut Controller<SimulatedCloud>,
-        time: Duration,
-    ) -> Evaluation {
+    pub async fn autoscale(&self, controller: &mut Controller, time: Duration) -> Evaluation {
         let end = Instant::now() + time;
         loop {
             let evaluation = controller.evaluate().await.unwrap();

@@ -18,7 +18,7 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
         bench.configure().max = max;
         Arc::make_mut(&mut bench.spec).clone.check.truncate(usize::from(has_check));
         bench.deploy("a").await.succeeds().says("Waiting for the jobs on");
-        let end = dropscale::release::ReleaseProgress::new(
+        let end = dropscale::model::release::ReleaseProgress::new(
             &bench.look().await,
             &bench.spec,
             &bench.policy,
@@ -86,7 +86,10 @@ async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
     };
     assert!(!story.said.contains("API") && !story.said.contains("DigitalOcean"), "{}", story.said);
     assert_eq!((bench.versions(), bench.queue().killed.len()), (vec![OLD.to_owned(); 3], 0));
-    assert!(plan.warnings.iter().any(|warning| warning.contains("gets no successor")), "{plan:?}");
+    assert!(
+        plan.warnings.texts().iter().any(|warning| warning.contains("gets no successor")),
+        "{plan:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,14 +5,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, Health, Nonce, Problem};
-use dropscale::hook::{HookCall, HookError, Hooks};
+use dropscale::io::hook::{HookCall, HookError, Hooks};
 use dropscale::scaling::{Change, Operation, Selection};
 use dropscale::simulator::{SimulatedCloud, World};
-use dropscale::worker::{ClusterSetup, ClusterState, Command, Handle, Setup, start};
+use dropscale::worker::{ClusterSetup, ClusterState, Command, Handle, Setup};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BACKLOG, workers};
+use crate::driving;
 use crate::random::actors::run::queue_workers::Workers;
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
@@ -58,7 +59,7 @@ fn serve_on(cloud: Arc<SimulatedCloud>, bench: &Bench) -> Handle {
     };
     let count = AtomicU64::new(1000);
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
-    start(cloud, Setup::new(vec![cluster], nonces))
+    driving::start(cloud, Setup::new(vec![cluster], nonces))
 }
 
 async fn until(service: &mut Handle, is_reached: impl Fn(&ClusterState) -> bool) -> ClusterState {

@@ -264,7 +264,7 @@ fn a_load_balancer_that_does_not_measure_requests_is_named() {
 
 #[test]
 fn each_missing_scope_is_named() {
-    let all: Vec<&str> = dropscale::doctor::SCOPES.split_whitespace().collect();
+    let all: Vec<&str> = dropscale::control::doctor::SCOPES.split_whitespace().collect();
     // Only some configurations need these. Snapshots are also found among the images.
     let optional =
         ["snapshot:read", "regions:read", "sizes:read", "account:read", "firewall:update"];

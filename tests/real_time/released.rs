@@ -3,9 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use clap::Parser;
 use clap::error::ErrorKind;
-use dropscale::cli::{Cli, command_line};
+use dropscale::app::commands::command_line;
 use dropscale::config::{current_value, parse_str};
 use dropscale::simulator::Flaw;
 use dropscale::tui::Theme;
@@ -27,14 +26,6 @@ const NAMES: [&str; 5] = [
     "clusters.web.load_balancer = 'web-lb'",
 ];
 
-/// What understands all of a release. The library's types are frozen, so they lack the newer flags
-/// and hooks.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Reader {
-    Library,
-    Program,
-}
-
 #[test]
 fn everything_for_a_released_version_still_works() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
@@ -47,19 +38,12 @@ fn everything_for_a_released_version_still_works() {
         // `{id}` is the ID of a droplet.
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let needs_program = [
-            "1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7", "47db354", "694cd97", "fc60779",
-            "ccb40b5", "0150406", "090c306",
-        ]
-        .iter()
-        .any(|name| folder.ends_with(name));
-        let reader = if needs_program { Reader::Program } else { Reader::Library };
-        let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
+        let mut found = check_settings(&read("config.example.toml"), &read("values.txt"));
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
         let commands = read("commands.txt");
         let commands =
             || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
-        found.extend(commands().filter_map(|(command, _)| check_syntax(command, reader)));
+        found.extend(commands().filter_map(|(command, _)| check_syntax(command)));
         for (command, fields) in sample(11, commands().filter(|(_, fields)| !fields.is_empty())) {
             found.extend(
                 check_fields(command, fields, &read("journal.jsonl"))
@@ -72,7 +56,7 @@ fn everything_for_a_released_version_still_works() {
 }
 
 /// Checks all settings of the example together, and each one and each further value alone.
-fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
+fn check_settings(example: &str, values: &str) -> Vec<String> {
     let mut table = "";
     let mut settings: Vec<String> = values.lines().map(str::to_owned).collect();
     let mut complete = String::new();
@@ -104,30 +88,18 @@ fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
     [complete]
         .into_iter()
         .chain(sample(23, alone))
-        .filter_map(|text| check_configuration(&text, reader))
+        .filter_map(|text| check_configuration(&text))
         .collect()
 }
 
 /// Returns the mistakes in a configuration. Names and values of the interface must not even cause a
 /// warning.
-fn check_configuration(text: &str, reader: Reader) -> Option<String> {
+fn check_configuration(text: &str) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("cloud-init.yaml"), "#cloud-config\n").unwrap();
     let last = text.lines().last().unwrap_or_default();
     let path = folder.path().join("config.toml");
     match parse_str(text, path.to_str().unwrap()) {
-        Err(errors)
-            if reader == Reader::Program
-                && errors.to_string().ends_with("only the dropscale program can run") =>
-        {
-            fs::write(&path, text).unwrap();
-            let output = launcher::dropscale(folder.path())
-                .args(["info", "--check", "--config"])
-                .arg(path)
-                .output()
-                .unwrap();
-            (!output.status.success()).then(|| format!("{last}: {output:?}"))
-        }
         Err(errors) => Some(format!("{last}: {errors}")),
         Ok(config) if !last.starts_with("clusters.") && !config.warnings.is_empty() => {
             Some(format!("{last}: {:?}", config.warnings))
@@ -138,11 +110,8 @@ fn check_configuration(text: &str, reader: Reader) -> Option<String> {
     }
 }
 
-fn check_syntax(command: &str, reader: Reader) -> Option<String> {
-    let error = match reader {
-        Reader::Library => Cli::try_parse_from(command.split(' ')).err()?,
-        Reader::Program => command_line().try_get_matches_from(command.split(' ')).err()?,
-    };
+fn check_syntax(command: &str) -> Option<String> {
+    let error = command_line().try_get_matches_from(command.split(' ')).err()?;
     (!matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion))
         .then(|| format!("{command}: {error}"))
 }

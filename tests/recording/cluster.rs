@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, Health, Member, Metric, Sample, Series};
-use dropscale::control::worker::{ClusterState, Event, EventKind, PastMetrics};
-use dropscale::findings::Level;
-use dropscale::live::{Disk, Gauge, LiveBatch, LiveSample, LiveUpdate, ProgramUsage, Scan};
-use dropscale::recording::{LiveRecorder, Recorder, RecordingLimits, StateRecorder};
+use dropscale::control::recording::{LiveRecorder, Recorder, RecordingLimits, StateRecorder};
+use dropscale::io::live::{Disk, Gauge, LiveBatch, LiveSample, LiveUpdate, ProgramUsage, Scan};
+use dropscale::model::findings::Level;
 use dropscale::tui::fixtures::Fixture;
+use dropscale::worker::{ClusterState, Event, EventKind, PastMetrics};
 use jiff::Timestamp;
 
 pub const API: &str = "http://api";

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster, time};
 use dropscale::cluster::{Health, Metric, Sample, Series};
-use dropscale::findings::Level;
-use dropscale::recording::{
+use dropscale::control::recording::{
     LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits,
     find_incidents, read_live,
 };
+use dropscale::model::findings::Level;
 use dropscale::scaling::{OperationKind, Outcome};
 use dropscale::worker::{Event, EventKind, PastMetrics};
 
@@ -154,7 +154,7 @@ fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
         [[START, START + 1100], [event.at - 29, event.at + 30]].map(|period| batches(period).len()),
         [10, 60]
     );
-    let is_whole = |update: &dropscale::live::LiveUpdate| {
+    let is_whole = |update: &dropscale::io::live::LiveUpdate| {
         update.samples[0].scan.is_some() && update.samples[0].disks.len() == 1
     };
     assert!(batches([START, START + HOUR_S]).iter().flat_map(|batch| &batch.updates).all(is_whole));

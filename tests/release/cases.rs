@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::driving;
+use crate::driving::Drive;
+use crate::driving::Operate;
 use dropscale::cluster::{Nonce, Verdict};
-use dropscale::observe::{MetricSelection, Observer};
+use dropscale::model::release::ReleaseProgress;
+use dropscale::observe::MetricSelection;
 use dropscale::policy::Policy;
-use dropscale::release::ReleaseProgress;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, Scaler};
 use dropscale::simulator::{
     Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock, Traffic, World,
 };
-use dropscale::worker::Controller;
 use fastrand::Rng;
 use jiff::Timestamp;
 
@@ -415,21 +417,15 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     let count = AtomicU64::new(1);
     let nonces: Nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
     let cloud = Arc::new(SimulatedCloud::new(world, clock));
-    let mut controller = Controller::new(
-        cloud.clone(),
-        spec.clone(),
-        policy.clone(),
-        &[],
-        Duration::ZERO,
-        nonces.clone(),
-    );
+    let mut controller =
+        driving::controller(cloud.clone(), spec.clone(), policy.clone(), nonces.clone());
 
     let mut before = controller.read_for_release().await.unwrap();
     if case == Case::Detached {
-        let observer = Observer::new(cloud.clone(), spec.clone(), MetricSelection::default());
+        let observer = driving::observer(cloud.clone(), spec.clone(), MetricSelection::default());
         let detach = Operation::requested(Change::Detach(before.base.unwrap()));
         let scaler = Scaler::new(cloud, spec.clone(), policy.clone(), nonces);
-        let outcome = scaler.run(observer, detach, Arc::new(|_| {})).await.outcome.unwrap();
+        let outcome = scaler.operate(observer, detach, Arc::new(|_| {})).await.outcome.unwrap();
         assert!(outcome.is_done(), "{outcome:?}");
         before = controller.read_for_release().await.unwrap();
     }
@@ -437,7 +433,7 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     let deployment =
         Deployment::of(before.snapshots.last().unwrap(), None, &before, &spec).unwrap();
     let after = controller
-        .release(&deployment, &|_| {}, Arc::new(|_| {}), std::future::pending())
+        .deploy(&deployment, &|_| {}, Arc::new(|_| {}), std::future::pending())
         .await
         .observation
         .unwrap();

@@ -5,13 +5,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::{Image, Metric, Observation};
-use dropscale::findings::group_findings;
+use dropscale::model::findings::group_findings;
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, Deployment, OperationState};
 use dropscale::simulator::Flaw;
 use dropscale::worker::ReleaseError;
 use tokio::time::{sleep, timeout};
 
+use crate::driving::Drive;
 use crate::scaling::bench::Bench;
 
 pub const MINUTE: Duration = Duration::from_secs(60);
@@ -101,7 +102,7 @@ impl Bench {
         let say = |text: &str| said.lock().unwrap().extend([text, "\n"]);
         let end = timeout(
             MINUTE * 600,
-            Box::pin(controller.release(&deployment, &say, Arc::new(|_| {}), stop)),
+            Box::pin(controller.deploy(&deployment, &say, Arc::new(|_| {}), stop)),
         )
         .await;
         let said = said.into_inner().unwrap();

@@ -5,14 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crossterm::event::KeyCode;
-use dropscale::cloud::Cloud;
 use dropscale::cluster::{Metric, Nonce, Timing};
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
-use dropscale::findings::Level;
+use dropscale::model::findings::Level;
+use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, World};
 use dropscale::tui::fixtures;
 use dropscale::tui::task::Task;
+use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};

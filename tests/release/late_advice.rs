@@ -13,7 +13,7 @@ impl Bench {
         let change = Change::Deploy(self.request(line).await);
         let options = PlanOptions { force: true, own: None };
         let plan = change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap();
-        format!("{}\n{}", plan.text, plan.warnings.join("\n"))
+        format!("{}\n{}", plan.text, plan.warnings.texts().join("\n"))
     }
 }
 

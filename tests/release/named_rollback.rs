@@ -1,6 +1,6 @@
 //! `rollback --from NAME` rolls back that snapshot and no other, however late or often it is run.
 
-use dropscale::release::{NamedRollback, NoRollback};
+use dropscale::model::release::{NamedRollback, NoRollback};
 use dropscale::scaling::{Change, Deployment};
 use dropscale::simulator::Flaw;
 

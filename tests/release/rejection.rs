@@ -17,7 +17,7 @@ impl Bench {
             &self.policy,
             PlanOptions { force: true, own: None },
         );
-        plan.unwrap().warnings.join("\n")
+        plan.unwrap().warnings.texts().join("\n")
     }
 
     async fn warnings_of(&self, line: &str) -> String {

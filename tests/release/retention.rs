@@ -1,13 +1,14 @@
 //! Which snapshots have a place in `release.keep_snapshots`.
 
-use std::future::pending;
 use std::hash::Hasher;
 
 use dropscale::cluster::ReleaseRecord;
-use dropscale::hook::ClusterSettings;
-use dropscale::release::SnapshotRetention;
+use dropscale::io::hook::ClusterSettings;
+use dropscale::model::release::SnapshotRetention;
 use dropscale::simulator::Flaw;
+use std::sync::Arc;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use super::driver::{MINUTE, cluster};
 use crate::sample::sample;
@@ -47,8 +48,9 @@ impl Bench {
         let before = self.look().await;
         let deployment = self.request("new").await;
         let mut controller = self.controller();
+        let confirmed = controller.plan_deletions(&deployment, &before).await;
         let release =
-            controller.release_and_delete_snapshots(&deployment, &before, drop, &|_| {}, pending());
+            controller.release(&confirmed, &|_| {}, Arc::new(|_| {}), CancellationToken::new());
         Box::pin(release).await.result.unwrap();
 
         let after = self.look().await;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::NotificationFeed;
+use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::Nonce;
-use dropscale::control::worker::{ClusterSetup, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
 use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::{ApiError, LastingFault, World};
+use dropscale::worker::{ClusterSetup, Setup, start};
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};

@@ -37,7 +37,7 @@ impl Bench {
         seen.clone_sizes = controller.read_for_release().await.unwrap().clone_sizes;
         let options = PlanOptions { own: None, force: true };
         let plan = change.plan(&seen, &self.spec, &self.policy, options).unwrap();
-        format!("{}\n{}", plan.text, plan.warnings.join("\n"))
+        format!("{}\n{}", plan.text, plan.warnings.texts().join("\n"))
     }
 
     async fn plan_of_release(&self, line: &str) -> String {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::Metric;
-use dropscale::release::ReleaseProgress;
+use dropscale::model::release::ReleaseProgress;
 use dropscale::scaling::Deployment;
 use dropscale::simulator::{Flaw, Traffic, World};
 use tokio::time::sleep;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{Nonce, Role};
-use dropscale::journal::{Author, JournalWriter};
+use dropscale::control::journal::{Author, JournalWriter};
 use dropscale::scaling::{Change, OperationState, Outcome};
-use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::Controller;
 use serde::Deserialize;
 
+use crate::driving;
+use crate::driving::Drive;
 use crate::jobs::{BACKLOG, workers};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
@@ -145,10 +146,10 @@ async fn clones_that_the_journal_of_2f7c62e_names_are_adopted_once() {
     let id = bench.by_hand("web002", |_, id| id);
     let journal = include_str!("2f7c62e/journal.jsonl").replace("{id}", &id.to_string());
     std::fs::write(folder.path().join("journal.jsonl"), journal).unwrap();
-    let controller = |may_change| -> Controller<SimulatedCloud> {
+    let controller = |may_change| -> Controller {
         let (spec, policy) = (Arc::clone(&bench.spec), Arc::clone(&bench.policy));
         let nonces = Arc::new(|| Nonce::new(7));
-        Controller::new(bench.cloud(1), spec, policy, &[], Duration::ZERO, nonces)
+        driving::controller(bench.cloud(1), spec, policy, nonces)
             .with_journal(Some(Arc::new(JournalWriter::new(folder.path(), Author::default()))))
             .with_upgrade(may_change)
     };

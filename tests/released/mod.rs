@@ -5,5 +5,4 @@
 //! `state` is a whole folder as the released binary has left it.
 
 mod cloud;
-mod library;
 mod recording;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dropscale::recording::{Playback, RecordedPeriod, RecordingKey};
+use dropscale::control::recording::{Playback, RecordedPeriod, RecordingKey};
 use dropscale::worker::PastMetrics;
 
 /// Reads the recording of a release, and returns the number of CPU samples of each droplet.

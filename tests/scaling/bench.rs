@@ -8,11 +8,12 @@ use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{
     ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
 };
-use dropscale::hook::{CloneHooks, ClusterSettings, Hooks, SharedSettings};
+use dropscale::io::hook::{CloneHooks, ClusterSettings, Hooks, SharedSettings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
+use dropscale::scaling::Origin;
 use dropscale::scaling::{
-    Change, Nonces, Operation, OperationState, Scaler, Selection, delete_tags, expired_tags,
+    Change, Nonces, Operation, OperationState, Scaler, Selection, delete_each_tag, expired_tags,
     has_unfinished, unused_tags,
 };
 use dropscale::simulator::{
@@ -22,6 +23,8 @@ use dropscale::worker::Controller;
 use jiff::Timestamp;
 
 use crate::common::changes;
+use crate::driving;
+use crate::driving::Operate;
 use crate::random::actors::run::queue_workers::Workers;
 use crate::simulation::Simulation;
 
@@ -92,27 +95,27 @@ impl Bench {
         Arc::new(self.hooks.iter().cloned().fold(cloud, SimulatedCloud::with_hooks))
     }
 
-    pub fn observer(&self, cloud: &Arc<SimulatedCloud>) -> Observer<SimulatedCloud> {
+    pub fn observer(&self, cloud: &Arc<SimulatedCloud>) -> Observer {
         let wanted = MetricSelection::default();
-        Observer::new(Arc::clone(cloud), Arc::clone(&self.spec), wanted)
+        driving::observer(Arc::clone(cloud), Arc::clone(&self.spec), wanted)
     }
 
-    pub fn scaler(&self, cloud: &Arc<SimulatedCloud>) -> Scaler<SimulatedCloud> {
+    pub fn scaler(&self, cloud: &Arc<SimulatedCloud>) -> Scaler {
         let next = Arc::clone(&self.nonces);
-        Scaler::new(Arc::clone(cloud), Arc::clone(&self.spec), Arc::clone(&self.policy), next)
+        Scaler::new(cloud.clone(), Arc::clone(&self.spec), Arc::clone(&self.policy), next)
     }
 
-    pub fn controller(&self) -> Controller<SimulatedCloud> {
+    pub fn controller(&self) -> Controller {
         let (spec, policy, next) =
             (Arc::clone(&self.spec), Arc::clone(&self.policy), Arc::clone(&self.nonces));
 
-        Controller::new(self.cloud(3), spec, policy, &[], Duration::ZERO, next)
+        driving::controller(self.cloud(3), spec, policy, next)
     }
 
     /// Runs an operation that a person has confirmed.
     pub async fn run(&self, change: Change) -> OperationState {
         let cloud = self.cloud(1);
-        self.scaler(&cloud).run(self.observer(&cloud), by_hand(change), Arc::new(|_| {})).await
+        self.scaler(&cloud).operate(self.observer(&cloud), by_hand(change), Arc::new(|_| {})).await
     }
 
     pub async fn up(&self) -> OperationState {
@@ -171,10 +174,10 @@ impl Bench {
             tokio::time::sleep(Duration::from_secs(60)).await;
             let Ok(seen) = self.observer(&cloud).read().await else { continue };
             let over = expired_tags(&seen, &self.spec, &self.policy);
-            delete_tags(&*cloud, &over).await.unwrap();
+            delete_each_tag(&*cloud, &over).await.unwrap();
             if has_unfinished(&seen) {
                 self.scaler(&cloud)
-                    .run(self.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+                    .operate(self.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
                     .await;
             } else if seen.locks.is_empty() && self.is_settled() {
                 break;
@@ -182,10 +185,10 @@ impl Bench {
         }
         tokio::time::sleep(self.spec.timing.longest_operation() * 2).await;
         let seen = self.observer(&cloud).read().await.unwrap();
-        delete_tags(&*cloud, &expired_tags(&seen, &self.spec, &self.policy)).await.unwrap();
+        delete_each_tag(&*cloud, &expired_tags(&seen, &self.spec, &self.policy)).await.unwrap();
         let all = dropscale::cloud::Cloud::tags(&*cloud).await.unwrap();
         let stray = unused_tags(&all, &self.spec, &self.policy, self.clock.now());
-        delete_tags(&*cloud, &stray).await.unwrap();
+        delete_each_tag(&*cloud, &stray).await.unwrap();
     }
 
     fn is_settled(&self) -> bool {
@@ -343,7 +346,7 @@ pub fn by_hand(change: Change) -> Operation {
 pub fn automatic(change: Change) -> Operation {
     let seen = Observation::empty(Timestamp::from_second(EPOCH).unwrap());
     let decision = decide(&seen, &scenario("").cluster_spec(), &policy());
-    Operation { change, decision: Some(Arc::new(decision)) }
+    Operation { change, origin: Origin::Autoscaling { decision: Arc::new(decision), why: None } }
 }
 
 pub fn pending(seconds_ago: i64) -> OperationTag {

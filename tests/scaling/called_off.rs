@@ -8,13 +8,14 @@ use dropscale::scaling::{Change, OperationState, Outcome, Phase, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 
 use super::bench::{Bench, automatic, by_hand, pending};
+use crate::driving::Operate;
 
 /// Checks that the removal of a clone continues as soon as requests succeed again.
 async fn goes_on_leaving(bench: &Bench, draining: &String) {
     let cloud = bench.cloud(1);
     let recovery = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
         .await;
     assert!(matches!(recovery.outcome, Some(Outcome::Failed(_))), "{recovery:#?}");
     let clone = bench.clones().remove(0);
@@ -36,7 +37,8 @@ async fn a_clone_stays_if_another_one_is_lost_after_the_plan() {
         }
     };
     let removal = automatic(Change::Down(Selection::Count(1)));
-    let down = bench.scaler(&cloud).run(bench.observer(&cloud), removal, Arc::new(report)).await;
+    let down =
+        bench.scaler(&cloud).operate(bench.observer(&cloud), removal, Arc::new(report)).await;
     assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{down:#?}");
     let clone = bench.clones().remove(0);
     assert_eq!((&*clone.name, clone.attached, clone.status), ("web002", true, "active"));
@@ -67,7 +69,7 @@ async fn a_draining_clone_that_is_attached_again_stays_if_the_minimum_needs_it()
         };
         let down = bench
             .scaler(&cloud)
-            .run(
+            .operate(
                 bench.observer(&cloud),
                 by_hand(Change::Down(Selection::Count(1))),
                 Arc::new(report),
@@ -99,7 +101,7 @@ async fn an_unfinished_removal_is_cancelled_if_the_minimum_needs_the_clone() {
     let cloud = bench.cloud(1);
     let recovery = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
         .await;
     assert!(recovery.outcome.as_ref().is_some_and(Outcome::is_done), "{recovery:#?}");
     let clone = bench.clones().remove(0);

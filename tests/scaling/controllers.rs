@@ -11,6 +11,7 @@ use dropscale::scaling::{
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic, by_hand, pending};
+use crate::driving::Operate;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -24,7 +25,7 @@ async fn fault_19_only_one_of_two_simultaneous_operations_runs() {
             let cloud = bench.cloud(caller);
             bench
                 .scaler(&cloud)
-                .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+                .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
                 .await
         };
         let (first, second) = tokio::join!(run(1, 0), run(2, apart_ms));
@@ -45,7 +46,7 @@ async fn three_simultaneous_manual_operations_respect_the_maximum() {
         let cloud = bench.cloud(caller);
         bench
             .scaler(&cloud)
-            .run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
+            .operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
             .await
     };
     tokio::join!(run(1), run(2), run(3));
@@ -60,7 +61,7 @@ async fn the_marker_of_scale_go_is_respected() {
     let cloud = bench.cloud(1);
     let operation = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
     assert_eq!((operation.kind, bench.mutations()), (OperationKind::UP, Vec::new()));
@@ -73,7 +74,7 @@ async fn fault_20_a_marker_in_the_future_is_ignored_and_deleted() {
     let cloud = bench.cloud(1);
     let operation = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     bench.settle().await;
@@ -153,7 +154,7 @@ async fn only_manual_operations_start_during_a_pause_that_lists_do_not_show_yet(
     bench.tag_base(&Pause { until: Timestamp::from_second(EPOCH + 7200).unwrap() }.tag("web"));
     let run = async |operation| {
         let cloud = bench.cloud(1);
-        bench.scaler(&cloud).run(bench.observer(&cloud), operation, Arc::new(|_| {})).await
+        bench.scaler(&cloud).operate(bench.observer(&cloud), operation, Arc::new(|_| {})).await
     };
     for change in [Change::Recover, Change::Down(Selection::Count(1)), Change::Up(1)] {
         let operation = run(automatic(change.clone())).await;
@@ -182,7 +183,7 @@ async fn a_pause_stops_an_automatic_operation_before_its_first_change() {
     };
     let cloud = bench.cloud(1);
     let scaler = bench.scaler(&cloud);
-    let up = scaler.run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
+    let up = scaler.operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
     let (up, ()) = tokio::join!(up, pause);
     assert!(matches!(up.outcome, Some(Outcome::Refused(_))), "{up:#?}");
     assert_eq!((bench.creates(), bench.markers()), (0, Vec::new()));
@@ -197,7 +198,7 @@ async fn a_pause_continues_while_the_previous_base_droplet_is_in_the_cluster() {
     let cloud = bench.cloud(1);
     let up = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(matches!(up.outcome, Some(Outcome::Refused(_))), "{up:#?}");
     assert_eq!(bench.mutations(), [""; 0]);
@@ -214,10 +215,12 @@ async fn machines_with_different_base_droplets_do_not_operate_at_once() {
         let (new, new_observer) = (bench.scaler(&clouds[1]), bench.observer(&clouds[1]));
         let later = async {
             tokio::time::sleep(Duration::from_millis(apart_ms)).await;
-            old.run(old_observer, by_hand(Change::Up(1)), Arc::new(|_| {})).await
+            old.operate(old_observer, by_hand(Change::Up(1)), Arc::new(|_| {})).await
         };
-        let (first, second) =
-            tokio::join!(new.run(new_observer, by_hand(Change::Up(1)), Arc::new(|_| {})), later);
+        let (first, second) = tokio::join!(
+            new.operate(new_observer, by_hand(Change::Up(1)), Arc::new(|_| {})),
+            later
+        );
         assert!(
             matches!(second.outcome, Some(Outcome::Refused(_))),
             "{apart_ms} ms apart: {second:#?}"
@@ -234,7 +237,8 @@ async fn the_base_droplet_of_another_machine_is_not_removed() {
     Arc::make_mut(&mut bench.spec).base_droplet = "web001".to_owned();
     let down = async {
         tokio::time::sleep(Duration::from_secs(5)).await;
-        old.run(old_observer, by_hand(Change::Down(Selection::Count(1))), Arc::new(|_| {})).await
+        old.operate(old_observer, by_hand(Change::Down(Selection::Count(1))), Arc::new(|_| {}))
+            .await
     };
     let (up, down) = tokio::join!(bench.up(), down);
     assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{down:#?}");

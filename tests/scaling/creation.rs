@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Observation;
-use dropscale::findings::{Finding, findings};
+use dropscale::model::findings::{Finding, findings};
 use dropscale::scaling::{Change, Outcome, has_unfinished};
 use tokio::time::sleep;
 
 use super::bench::{Bench, automatic, pending};
+use crate::driving::Operate;
 use crate::sample::sample;
 
 const SLOW: &str =
@@ -106,7 +107,7 @@ async fn a_clone_that_lost_the_tag_of_the_load_balancer_gets_it_back() {
     let cloud = bench.cloud(2);
     let recovery = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Recover), Arc::new(|_| {}))
         .await;
     assert_eq!(recovery.outcome, Some(Outcome::Done("web002 is serving".to_owned())));
     bench.check_settled("recovery");

@@ -9,6 +9,7 @@ use dropscale::scaling::{Change, OperationState, Outcome, Selection, new_droplet
 use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, by_hand, pending};
+use crate::driving::Operate;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -21,7 +22,10 @@ fn respecified(settings: &str, change: impl FnOnce(&mut ClusterSpec)) -> Bench {
 
 async fn up_by(bench: &Bench, caller: u32) -> OperationState {
     let cloud = bench.cloud(caller);
-    bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await
+    bench
+        .scaler(&cloud)
+        .operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
+        .await
 }
 
 fn failure(operation: &OperationState) -> &str {
@@ -46,7 +50,11 @@ async fn fault_01_the_base_droplet_is_never_removed_whatever_its_name() {
         let cloud = bench.cloud(1);
         let down = bench
             .scaler(&cloud)
-            .run(bench.observer(&cloud), by_hand(Change::Down(target.clone())), Arc::new(|_| {}))
+            .operate(
+                bench.observer(&cloud),
+                by_hand(Change::Down(target.clone())),
+                Arc::new(|_| {}),
+            )
             .await;
         assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{target:?}: {down:#?}");
     }

@@ -8,6 +8,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};
+use crate::driving::Operate;
 use crate::sample::{pairs, sample};
 
 const FAST: &str =
@@ -21,7 +22,7 @@ async fn automatic_up(bench: &Bench) -> OperationState {
     let cloud = bench.cloud(3);
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await
 }
 

@@ -7,6 +7,7 @@ use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, by_hand, pending};
+use crate::driving::Operate;
 use crate::sample::{pairs, sample};
 
 const FAST: &str =
@@ -170,7 +171,7 @@ async fn an_interrupted_operation_releases_its_lock() {
     let cloud = bench.cloud(1);
     let scaler = bench.scaler(&cloud);
     let work =
-        scaler.run(bench.observer(&cloud), by_hand(Change::Up(1)), std::sync::Arc::new(|_| {}));
+        scaler.operate(bench.observer(&cloud), by_hand(Change::Up(1)), std::sync::Arc::new(|_| {}));
     tokio::pin!(work);
     let stopped = tokio::select! {
         () = tokio::time::sleep(Duration::from_secs(10)) => None,

@@ -12,6 +12,7 @@ use dropscale::worker::Evaluation;
 use tokio::time::sleep;
 
 use super::bench::Bench;
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 
 const WRONG_CHECK: &str = "load_balancer = { health_port = 8080 }";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{Droplet, DropletId, Health, Nonce};
-use dropscale::hook::{
+use dropscale::io::hook::{
     CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
 };
 use dropscale::scaling::{Change, OperationState};

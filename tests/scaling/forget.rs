@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use dropscale::cloud::Cloud;
 use dropscale::cluster::Nonce;
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{Command, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::{Change, Operation};
+use dropscale::worker::{Command, Setup, start};
 use tokio::time::sleep;
 
 use crate::random::traffic::day::{Day, Kind, Trouble, Workers};

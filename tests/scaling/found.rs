@@ -12,6 +12,7 @@ use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::bench::{Bench, OWNERSHIP, automatic, by_hand, pending};
+use crate::driving::Operate;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -33,7 +34,11 @@ async fn down_while(
     };
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(report))
+        .operate(
+            bench.observer(&cloud),
+            by_hand(Change::Down(Selection::Count(1))),
+            Arc::new(report),
+        )
         .await
 }
 
@@ -147,7 +152,7 @@ async fn a_protected_unfinished_clone_does_not_block_other_operations() {
     let cloud = bench.cloud(1);
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
         .await;
     assert!(!has_unfinished(&bench.look().await), "the operation is over, and the clone stays");
     let up = bench.up().await;
@@ -227,7 +232,7 @@ async fn one_of_two_simultaneous_operations_succeeds_although_lists_are_late() {
             let cloud = bench.cloud(caller);
             bench
                 .scaler(&cloud)
-                .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+                .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
                 .await
         };
         let (first, second) = tokio::join!(run(1), run(2));
@@ -252,7 +257,7 @@ async fn an_operation_interrupted_during_the_create_request_keeps_its_lock() {
             }
         });
     });
-    let up = scaler.run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await;
+    let up = scaler.operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await;
     assert!(matches!(up.outcome, Some(Outcome::Failed(_))), "{up:#?}");
     assert_eq!((bench.creates(), bench.markers().len()), (1, 1));
     // Lists may not show the droplet yet, so nobody may create another one.
@@ -279,7 +284,7 @@ async fn an_operation_interrupted_before_others_see_the_clone_keeps_its_lock() {
                 stopped.stop();
             }
         };
-        scaler.run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(report)).await;
+        scaler.operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(report)).await;
         let next = bench.up().await;
         assert_eq!((is_done(&next), bench.creates()), (made == 2, made), "{lag_s}: {next:#?}");
         bench.settle().await;
@@ -364,7 +369,7 @@ async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
     let cloud = bench.cloud(1);
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(rescue))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(rescue))
         .await;
     assert_eq!(bench.names(), ["web002"]);
     assert_eq!(

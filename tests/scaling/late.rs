@@ -10,6 +10,8 @@ use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use tokio::time::{Instant, sleep};
 
 use super::bench::{Bench, EPOCH, automatic, by_hand};
+use crate::driving::Drive;
+use crate::driving::Operate;
 use crate::release::driver::{MINUTE, OLD, cluster};
 use crate::sample::{pairs, sample};
 
@@ -139,7 +141,7 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
             bench.by_hand("web001", keep);
         };
         let (down, ()) = tokio::join!(
-            scaler.run(bench.observer(&cloud), by_hand(down()), Arc::new(report)),
+            scaler.operate(bench.observer(&cloud), by_hand(down()), Arc::new(report)),
             person
         );
         assert!(
@@ -166,7 +168,10 @@ async fn a_protection_before_the_shutdown_stops_the_deletion() {
                 world.with(|world| protect(world, id));
             }
         };
-        bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(down()), Arc::new(report)).await;
+        bench
+            .scaler(&cloud)
+            .operate(bench.observer(&cloud), by_hand(down()), Arc::new(report))
+            .await;
         assert_eq!(bench.names(), ["web001"], "{lag}");
     }
 }
@@ -224,7 +229,7 @@ async fn a_release_that_another_machine_has_just_started_does_not_seem_to_have_e
             while bench.look().await.releasing.is_none() {
                 sleep(Duration::from_secs(1)).await;
             }
-            Box::pin(controller.release(
+            Box::pin(controller.deploy(
                 &deployment,
                 &|_| {},
                 Arc::new(|_| {}),
@@ -266,7 +271,7 @@ async fn an_api_that_is_later_than_the_limit_causes_a_backoff_and_no_removal() {
     let cloud = bench.cloud(1);
     let outcome = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(down()), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(down()), Arc::new(|_| {}))
         .await
         .outcome;
     assert!(
@@ -287,7 +292,7 @@ async fn a_backoff_or_pause_that_the_first_list_lacks_holds() {
         let cloud = bench.cloud(1);
         let up = bench
             .scaler(&cloud)
-            .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+            .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
             .await;
         assert!(
             matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0,
@@ -310,8 +315,10 @@ async fn the_last_write_of_an_operation_that_ends_after_our_lock_was_written_cou
     };
     let (cloud, operation) = (bench.cloud(1), automatic(Change::Up(1)));
     let scaler = bench.scaler(&cloud);
-    let (up, ()) =
-        tokio::join!(scaler.run(bench.observer(&cloud), operation, Arc::new(|_| {})), other_ends);
+    let (up, ()) = tokio::join!(
+        scaler.operate(bench.observer(&cloud), operation, Arc::new(|_| {})),
+        other_ends
+    );
     assert!(
         matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0,
         "{:?}",
@@ -348,7 +355,10 @@ async fn a_wait_for_a_late_response_is_shown() {
             let note = state.current().and_then(|now| now.note.as_deref());
             shown.fetch_or(note == Some(LATE), Ordering::Relaxed);
         };
-        bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(down()), Arc::new(report)).await;
+        bench
+            .scaler(&cloud)
+            .operate(bench.observer(&cloud), by_hand(down()), Arc::new(report))
+            .await;
         assert_eq!(was_shown.load(Ordering::Relaxed), is_late);
     }
 }

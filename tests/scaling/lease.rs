@@ -12,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::time::sleep;
 
 use super::bench::{Bench, automatic, by_hand};
+use crate::driving::Operate;
 use crate::sample::sample;
 
 const FAST: &str =
@@ -40,7 +41,7 @@ async fn a_long_operation_keeps_its_lock() {
             let cloud = bench.cloud(2);
             let other = bench
                 .scaler(&cloud)
-                .run(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
+                .operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {}))
                 .await;
             assert!(matches!(other.outcome, Some(Outcome::Refused(_))), "{other:#?}");
         }
@@ -146,7 +147,7 @@ async fn a_lock_that_has_lost_stops_no_addition() {
 
         let cloud = bench.cloud(1);
         let scaler = bench.scaler(&cloud);
-        let up = scaler.run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
+        let up = scaler.operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
         let (up, ()) = tokio::join!(Box::pin(up), rival);
         assert!(up.outcome.as_ref().is_some_and(Outcome::is_done), "{delay_s} s: {up:#?}");
     }
@@ -189,7 +190,7 @@ async fn changing_the_local_clock_does_not_lose_the_lock() {
         };
         let scaler = bench.scaler(&cloud);
         let down = tokio::select! {
-            down = scaler.run(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(|_| {})) => down,
+            down = scaler.operate(bench.observer(&cloud), by_hand(Change::Down(Selection::Count(1))), Arc::new(|_| {})) => down,
             () = set => unreachable!("it waits for ever"),
             () = is_held => unreachable!("it goes on for ever"),
         };
@@ -239,7 +240,7 @@ async fn a_long_drain_continues_where_it_was_interrupted() {
         let cloud = bench.cloud(2);
         bench
             .scaler(&cloud)
-            .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+            .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
             .await;
         sleep(Duration::from_secs(30)).await;
     }

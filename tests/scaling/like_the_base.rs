@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cluster::Droplet;
-use dropscale::findings::{Finding, findings};
+use dropscale::model::findings::{Finding, findings};
 use dropscale::scaling::{Change, Outcome, PlanOptions};
 
 use super::bench::Bench;
@@ -77,7 +77,7 @@ async fn a_firewall_that_does_not_protect_clones_is_reported_before_the_first_on
         let found = findings(&seen, &bench.spec, &bench.policy);
         let plan =
             Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
-        for texts in [found.iter().map(Finding::text).collect(), plan.warnings] {
+        for texts in [found.iter().map(Finding::text).collect(), plan.warnings.texts()] {
             let text = texts.join("; ");
             assert!(
                 text.contains(reported) && text.contains("the firewall") != reported.is_empty(),

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Pause, TemporaryLimits};
-use dropscale::control::scaling as program;
-use dropscale::findings::Finding;
+use dropscale::model::findings::Finding;
 use dropscale::scaling::{Change, Operation, Outcome, Refusal};
 use dropscale::simulator::World;
 use tokio::time::sleep;
 
 use super::bench::Bench;
+use crate::driving::Drive;
+use crate::driving::Operate;
 
 #[tokio::test(start_paused = true)]
 async fn limits_apply_on_every_machine_until_they_end() {
@@ -82,7 +83,7 @@ async fn an_earlier_release_changes_nothing_while_limits_apply() {
     let up = async || {
         let observer = bench.observer(&earlier);
         let up = Operation::requested(Change::Up(1));
-        bench.scaler(&earlier).run(observer, up, Arc::new(|_| {})).await.outcome.unwrap()
+        bench.scaler(&earlier).operate(observer, up, Arc::new(|_| {})).await.outcome.unwrap()
     };
     let refused = up().await;
     assert!(
@@ -123,8 +124,8 @@ async fn a_pause_replaces_the_previous_one_and_can_be_ended() {
     let start = jiff::Timestamp::from_second(bench.clock.now().as_second()).unwrap();
     for until in [Some(hour * 2), Some(hour), None] {
         let (cloud, pause) = (bench.cloud(1), until.map(|time| Pause { until: start + time }));
-        let requested = program::Operation::requested(program::Change::Pause(pause));
-        let operation = Box::pin(bench.scaler(&cloud).run_any(
+        let requested = Operation::requested(Change::Pause(pause));
+        let operation = Box::pin(bench.scaler(&cloud).operate(
             bench.observer(&cloud),
             requested,
             Arc::new(|_| {}),

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::control::worker::Replacement;
 use dropscale::simulator::{ApiError, LastingFault, World};
+use dropscale::worker::Replacement;
 use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::bench::Bench;
 use super::reboot::room::busy_cluster;
 use super::responses::{RESPONSES, ROSE, reason, site, site_with_stale_snapshot};
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
 

@@ -8,6 +8,7 @@ use dropscale::scaling::{Change, Outcome};
 use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, EPOCH, automatic};
+use crate::driving::Operate;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }";
 
@@ -36,7 +37,7 @@ async fn clone_names_may_contain_dashes() {
     let cloud = bench.cloud(2);
     let next = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(text(next.outcome.as_ref()).contains("cooling down"), "the marker is read: {next:#?}");
     assert!(bench.down().await.outcome.is_some_and(|outcome| outcome.is_done()));

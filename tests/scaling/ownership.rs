@@ -9,10 +9,13 @@ use std::time::Duration;
 use dropscale::cluster::{DropletId, Metric, Nonce};
 
 use dropscale::scaling::{Change, OperationKind, OperationState, Outcome, Phase, Selection};
-use dropscale::simulator::{ApiError, ApiFault, SimulatedCloud, World};
+use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::{Controller, Evaluation};
 
 use super::bench::{Bench, OWNERSHIP, automatic, by_hand};
+use crate::driving;
+use crate::driving::Drive;
+use crate::driving::Operate;
 use crate::sample::sample;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }";
@@ -25,16 +28,9 @@ async fn auto(bench: &Bench) -> (Evaluation, Option<OperationState>) {
     (evaluation, operation)
 }
 
-fn controller(bench: &Bench) -> Controller<SimulatedCloud> {
+fn controller(bench: &Bench) -> Controller {
     let nonces = Arc::new(|| Nonce::new(fastrand::u64(..)));
-    Controller::new(
-        bench.cloud(1),
-        Arc::clone(&bench.spec),
-        Arc::clone(&bench.policy),
-        &[],
-        Duration::ZERO,
-        nonces,
-    )
+    driving::controller(bench.cloud(1), Arc::clone(&bench.spec), Arc::clone(&bench.policy), nonces)
 }
 
 /// Runs `auto` every minute for an hour.
@@ -196,7 +192,7 @@ async fn a_clone_that_a_person_detaches_is_left_alone() {
         let cloud = bench.cloud(1);
         let down = bench
             .scaler(&cloud)
-            .run(observer, by_hand(Change::Down(target)), Arc::new(|_| {}))
+            .operate(observer, by_hand(Change::Down(target)), Arc::new(|_| {}))
             .await;
         assert!(down.outcome.as_ref().is_some_and(Outcome::is_done), "{settings}: {down:#?}");
         assert_eq!(bench.names(), [""; 0]);
@@ -261,7 +257,11 @@ async fn auto_down_while(
     let cloud = bench.cloud(1);
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Down(Selection::Count(1))), Arc::new(report))
+        .operate(
+            bench.observer(&cloud),
+            automatic(Change::Down(Selection::Count(1))),
+            Arc::new(report),
+        )
         .await
 }
 
@@ -316,7 +316,7 @@ async fn an_unfinished_removal_waits_while_the_load_balancer_is_not_found() {
     let cloud = bench.cloud(1);
     let recovery = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
         .await;
     assert!(matches!(recovery.outcome, Some(Outcome::Refused(_))), "{recovery:#?}");
     assert_eq!(bench.names(), ["web001"]);
@@ -348,7 +348,7 @@ async fn a_clone_without_the_clusters_tag_can_be_removed_by_name() {
     let cloud = bench.cloud(1);
     let down = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Down(target)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Down(target)), Arc::new(|_| {}))
         .await;
     assert!(down.outcome.as_ref().is_some_and(Outcome::is_done), "{down:#?}");
     assert_eq!(bench.names(), ["web001"]);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, FailureClass};
-use dropscale::hook::{
+use dropscale::io::hook::{
     CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
 };
 use dropscale::scaling::{Change, OperationState, PlanOptions};
@@ -150,7 +150,7 @@ async fn plan_up(bench: &Bench) -> String {
         &bench.policy,
         PlanOptions { own: None, force: true },
     );
-    plan.map_or_else(|refusal| refusal.to_string(), |plan| plan.text)
+    plan.map_or_else(|refusal| refusal.to_string(), |plan| plan.text.to_string())
 }
 
 #[tokio::test(start_paused = true)]

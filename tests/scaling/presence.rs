@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::findings::Finding;
+use dropscale::model::findings::Finding;
 use tokio::time::sleep;
 
 use super::bench::Bench;
+use crate::driving::Drive;
 
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
@@ -25,7 +26,7 @@ async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
     let host = bench.look().await.scaled_by().unwrap().host.clone();
     Arc::make_mut(&mut bench.policy).max = 9;
     let mut other = bench.controller();
-    let texts = async |other: &mut dropscale::worker::Controller<_>| -> Vec<String> {
+    let texts = async |other: &mut dropscale::worker::Controller| -> Vec<String> {
         other.evaluate().await.unwrap().findings.iter().map(Finding::text).collect()
     };
     let limits = format!(

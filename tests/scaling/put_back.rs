@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{DETACHED_TAG, DropletId, Nonce, PROTECT_TAG};
-use dropscale::control::scaling::{Change, Phase, Resize, Selection};
-use dropscale::control::worker::{ClusterSetup, ClusterState, Command, Handle, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::{Change, Phase, Resize, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
+use dropscale::worker::{ClusterSetup, ClusterState, Command, Handle, Setup, start};
 use tokio::time::{Instant, sleep};
 
 use super::bench::Bench;

@@ -5,16 +5,17 @@ use std::sync::Arc;
 
 use dropscale::cloud::RebootMethod::Graceful;
 use dropscale::cluster::Droplet;
-use dropscale::control::scaling::Change;
-use dropscale::control::worker::RebootSeries;
-use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
+use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
+use dropscale::scaling::Change;
 use dropscale::simulator::{SharedWorld, World};
+use dropscale::worker::RebootSeries;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use super::bench::Bench;
 use super::reboot::{assert_failed, text};
 use super::responses::site;
+use crate::driving::Drive;
 use crate::sample::sample;
 
 /// Returns true if the hook passes for a droplet.

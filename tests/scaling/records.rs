@@ -7,6 +7,7 @@ use dropscale::cluster::{Metric, ScalingRecord, Timing};
 use dropscale::simulator::ApiFault;
 
 use super::bench::Bench;
+use crate::driving::Drive;
 
 fn log(bench: &Bench) -> Vec<String> {
     let entries = bench.world.with(|world| {

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use dropscale::cluster::{DETACHED_TAG, DropletId, Metric, PROTECT_TAG};
-use dropscale::control::worker::{Command, ConfirmedReplacement, ReleaseError, Replacement};
 use dropscale::scaling::{Change, Phase, Reporter};
 use dropscale::simulator::{ApiError, ApiFault};
+use dropscale::worker::{Command, ConfirmedReplacement, ReleaseError, Replacement};
 use tokio::time::sleep;
 
 use super::bench::Bench;
 use super::reboot::room::busy_cluster;
 use super::reboot::watch_for;
+use crate::driving::Drive;
 use crate::release::driver::{MINUTE, cluster};
 use crate::release::faults::kill_at;
 use crate::release::large::worker;

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod::Graceful;
 use dropscale::cluster::{DropletId, LoadBalancerSeries};
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{ReleaseError, Replacement};
+use dropscale::scaling::{Change, Operation};
 use dropscale::scaling::{OperationState, RollingTask};
 use dropscale::simulator::{ApiError, LastingFault, RequestKind, World};
+use dropscale::worker::{ReleaseError, Replacement};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::bench::Bench;
 use super::reboot::room::busy_cluster;
 use super::reboot::{assert_failed, text};
+use crate::driving::Drive;
+use crate::driving::Operate;
 use crate::release::driver::MINUTE;
 use crate::sample::sample;
 
@@ -113,7 +115,7 @@ impl Bench {
     async fn key(&self, change: Change) -> OperationState {
         let (cloud, operation) = (self.cloud(1), Operation::requested(change));
         let scaler = self.scaler(&cloud);
-        Box::pin(scaler.run_any(self.observer(&cloud), operation, Arc::new(|_| {}))).await
+        Box::pin(scaler.operate(self.observer(&cloud), operation, Arc::new(|_| {}))).await
     }
 
     /// Replaces web001. Returns the end, and the names of the clones afterwards.

@@ -5,23 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, Health, Marker, Metric, Observation, Problem};
-use dropscale::findings::{FindingKind, findings};
+use dropscale::model::findings::{FindingKind, findings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, ScalingAction, decide};
-use dropscale::scaling::{Change, Outcome, delete_tags, expired_tags};
-use dropscale::simulator::{ApiError, ApiFault, SimulatedCloud};
+use dropscale::scaling::{Change, Outcome, delete_each_tag, expired_tags};
+use dropscale::simulator::{ApiError, ApiFault};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};
+use crate::driving;
+use crate::driving::Operate;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\", load_smoothing = \"5s\" }\nhistory = \"10m\"";
 
-fn observer(bench: &Bench, metrics: &[Metric]) -> Observer<SimulatedCloud> {
+fn observer(bench: &Bench, metrics: &[Metric]) -> Observer {
     let range = Duration::from_secs(300);
     let wanted =
         MetricSelection { essential: metrics.to_vec(), range, ..MetricSelection::default() };
-    Observer::new(bench.cloud(1), Arc::clone(&bench.spec), wanted)
+    driving::observer(bench.cloud(1), Arc::clone(&bench.spec), wanted)
 }
 
 async fn look(bench: &Bench, metrics: &[Metric]) -> Observation {
@@ -87,11 +89,11 @@ async fn fault_18_an_expired_marker_does_not_prevent_scaling() {
     let over = expired_tags(&observation, &bench.spec, &bench.policy);
     assert_eq!(over, [marker]);
     for _ in 0..2 {
-        delete_tags(&*cloud, &over).await.unwrap();
+        delete_each_tag(&*cloud, &over).await.unwrap();
     }
     let up = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(matches!(up.outcome, Some(Outcome::Done(_))), "{up:#?}");
 }
@@ -110,7 +112,8 @@ async fn fault_28_the_newest_of_two_snapshots_with_the_same_name_is_used() {
         Bench::new("cluster = { snapshot = \"other-snapshot-001\" }\nothers = { snapshots = 1 }");
     let spec = ClusterSpec { snapshot: "other-snapshot-001".to_owned(), ..(*bench.spec).clone() };
     let wanted = MetricSelection::default();
-    let observation = Observer::new(bench.cloud(1), Arc::new(spec), wanted).read().await.unwrap();
+    let observation =
+        driving::observer(bench.cloud(1), Arc::new(spec), wanted).read().await.unwrap();
     let newest =
         bench.world.with(|world| world.images().iter().map(|image| image.id).max().unwrap());
     assert_eq!(observation.snapshot.map(|s| s.id), Some(newest));

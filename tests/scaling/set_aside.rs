@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use dropscale::cluster::Nonce;
 use dropscale::scaling::Change;
 use dropscale::simulator::{ApiError, LastingFault, World};
-use dropscale::worker::{ClusterSetup, Command, Setup, start};
+use dropscale::worker::{ClusterSetup, Command, Setup};
 use tokio::time::sleep;
 
 use super::bench::{Bench, by_hand};
+use crate::driving;
 use crate::release::driver::MINUTE;
 
 #[tokio::test(start_paused = true)]
@@ -24,7 +25,7 @@ async fn a_failed_removal_is_finished_once_a_person_has_scaled() {
     let cluster = ClusterSetup { spec, policy: Arc::clone(&bench.policy), auto: false };
     let counter = AtomicU64::new(1000);
     let nonces = Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed)));
-    let handle = start(bench.cloud(1), Setup::new(vec![cluster], nonces));
+    let handle = driving::start(bench.cloud(1), Setup::new(vec![cluster], nonces));
     let up = Command::Run { cluster: 0, operation: by_hand(Change::Up(1)) };
     sleep(MINUTE).await;
     handle.commands.send(up.clone()).await.unwrap();

@@ -10,6 +10,7 @@ use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::Instant;
 
 use super::bench::{Bench, automatic, by_hand, pending};
+use crate::driving::Operate;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -94,7 +95,7 @@ async fn a_clone_joins_as_soon_as_it_is_ready_although_another_one_fails() {
     };
     let up = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Up(3)), Arc::new(report))
+        .operate(bench.observer(&cloud), by_hand(Change::Up(3)), Arc::new(report))
         .await;
     let text = failed(&up);
     assert!(text.starts_with("web002, web004 are serving; web003 was not healthy"), "{text}");
@@ -186,7 +187,7 @@ async fn unhealthy_clones_are_removed_first_and_then_the_newest_one_after_anothe
     let evaluated = bench.observer(&cloud);
     let down = bench
         .scaler(&cloud)
-        .run(evaluated, by_hand(Change::Down(Selection::Count(3))), Arc::new(|_| {}))
+        .operate(evaluated, by_hand(Change::Down(Selection::Count(3))), Arc::new(|_| {}))
         .await;
     // Health is only read with the lock, so the first plan does not know it yet.
     assert!(done(&down).ends_with("were removed"), "{down:#?}");
@@ -219,7 +220,11 @@ async fn down_while(
     };
     bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), automatic(Change::Down(Selection::Count(3))), Arc::new(report))
+        .operate(
+            bench.observer(&cloud),
+            automatic(Change::Down(Selection::Count(3))),
+            Arc::new(report),
+        )
         .await
 }
 
@@ -267,7 +272,7 @@ async fn a_long_automatic_removal_ends_early_so_that_autoscaling_can_react() {
         Arc::make_mut(&mut bench.policy).scaling_interval = Duration::from_secs(80);
         let cloud = bench.cloud(1);
         let down =
-            bench.scaler(&cloud).run(bench.observer(&cloud), operation, Arc::new(|_| {})).await;
+            bench.scaler(&cloud).operate(bench.observer(&cloud), operation, Arc::new(|_| {})).await;
         assert_eq!(bench.names().len(), 5 - removed, "{down:#?}");
         let is_partial =
             done(&down).ends_with("web005, web004 were removed; web003, web002 were not changed");
@@ -343,7 +348,7 @@ async fn several_unfinished_clones_are_finished_in_parallel() {
     let cloud = bench.cloud(1);
     let recovery = bench
         .scaler(&cloud)
-        .run(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
+        .operate(bench.observer(&cloud), by_hand(Change::Recover), Arc::new(|_| {}))
         .await;
     assert_eq!(done(&recovery), "web002, web003, web004 are serving");
     assert!(started.elapsed() < Duration::from_secs(80), "{:?}", started.elapsed());
@@ -364,7 +369,7 @@ async fn an_interrupted_operation_keeps_its_lock_until_all_its_clones_are_visibl
             }
         });
     });
-    let up = scaler.run(bench.observer(&cloud), by_hand(Change::Up(3)), Arc::new(|_| {})).await;
+    let up = scaler.operate(bench.observer(&cloud), by_hand(Change::Up(3)), Arc::new(|_| {})).await;
     assert!(failed(&up).starts_with("interrupted"), "{up:#?}");
     assert!(
         bench.traces().iter().any(|tag| Lock::parse("web", tag).is_some()),

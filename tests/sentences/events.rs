@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
 use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord};
-use dropscale::findings::Level;
+use dropscale::model::findings::Level;
 use dropscale::policy::Refusal;
 use dropscale::scaling::{OperationKind, Outcome};
 use dropscale::worker::EventKind;

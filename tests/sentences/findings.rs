@@ -1,7 +1,7 @@
 //! Findings with their consequences. Those about droplets are shown for one and for several.
 
 use dropscale::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
-use dropscale::findings::{Finding, FindingKind, ReleaseFinding, group_findings};
+use dropscale::model::findings::{Finding, FindingKind, ReleaseFinding, group_findings};
 use dropscale::policy::Limits;
 
 use super::{Example, MINUTES, example, now, s};

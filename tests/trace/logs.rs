@@ -1,6 +1,6 @@
 //! Access logs, whose lines are counted.
 
-use dropscale::trace::TraceOptions;
+use dropscale::io::trace::TraceOptions;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proptest::prelude::*;

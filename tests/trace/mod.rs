@@ -4,7 +4,7 @@ mod logs;
 mod requests;
 mod series;
 
-use dropscale::trace::{self, DateOrder, RequestUnit, Trace, TraceError, TraceOptions};
+use dropscale::io::trace::{self, DateOrder, RequestUnit, Trace, TraceError, TraceOptions};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proptest::prelude::*;

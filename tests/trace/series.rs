@@ -1,6 +1,6 @@
 //! Tables with several series: which are added up, and which are running totals.
 
-use dropscale::trace::{RequestUnit, TraceOptions};
+use dropscale::io::trace::{RequestUnit, TraceOptions};
 use jiff::Timestamp;
 use proptest::prelude::*;
 

@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use dropscale::cluster::Droplet;
 use dropscale::config::parse_str;
-use dropscale::live::{LiveSink, LiveSource};
+use dropscale::io::live::{LiveSink, LiveSource};
 use dropscale::scaling::OperationKind;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::worker::{ClusterSetup, Setup, start};
+use dropscale::worker::{ClusterSetup, Setup};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::{Stage, nonces, started};
+use crate::driving;
 use crate::sample::{sample, small_or_full};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -68,7 +69,7 @@ async fn steady(cpu: u32, settings: &str, reach: Reach) -> Stage {
         Reach::None => Arc::new(Answering(world.clone(), Vec::new())),
     };
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock));
-    let handle = start(
+    let handle = driving::start(
         Arc::clone(&cloud),
         Setup { live: Some(live), focus: None, ..Setup::new(vec![cluster], nonces()) },
     );

@@ -10,11 +10,12 @@ use dropscale::policy::{ForecastMode, Policy, Reason, ScalingAction};
 use dropscale::simulator::{
     ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
 };
-use dropscale::worker::{self, ClusterSetup, ConnectionState, Controller, Setup};
+use dropscale::worker::{ClusterSetup, ConnectionState, Controller, Setup};
 use futures::future;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
+use crate::driving;
 use crate::sample::small_or_full;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -47,7 +48,7 @@ impl Account {
     }
 
     /// Returns a controller that scales by CPU usage and also shows these metrics.
-    fn controller(&self, shown: &[Metric]) -> Controller<SimulatedCloud> {
+    fn controller(&self, shown: &[Metric]) -> Controller {
         let spec = Arc::new(self.world.with(|world| world.scenario().cluster_spec()));
         let thresholds = |cpu| [(Metric::Cpu, cpu)].into();
         let policy = Policy {
@@ -56,14 +57,10 @@ impl Account {
             scale_down: thresholds(60.0),
             ..Policy::default()
         };
-        Controller::new(
-            self.cloud(),
-            spec,
-            Arc::new(policy),
-            shown,
-            Duration::ZERO,
-            Arc::new(|| Nonce::new(1)),
-        )
+        let nonces = Arc::new(|| Nonce::new(1));
+        let mut controller = driving::controller(self.cloud(), spec, Arc::new(policy), nonces);
+        controller.show(shown, Duration::ZERO);
+        controller
     }
 
     fn requests(&self) -> usize {
@@ -131,8 +128,7 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_th
     let (targets, forecast) = ([(Metric::Cpu, 60.0)].into(), ForecastMode::Full);
     let policy = Arc::new(Policy { max: 2000, targets, forecast, ..Policy::default() });
     let nonces = Arc::new(|| Nonce::new(1));
-    let mut controller =
-        Controller::new(account.cloud(), spec, policy, &[], Duration::ZERO, nonces);
+    let mut controller = driving::controller(account.cloud(), spec, policy, nonces);
     let (start, mut last, mut longest) = (Instant::now(), None::<Instant>, Duration::ZERO);
     let length = MINUTE * small_or_full(3, 20);
     while start.elapsed() < length {
@@ -224,7 +220,7 @@ async fn frequent_refreshes_leave_requests_for_decisions_and_operations() {
     let policy = Policy { max: 3, scale_up: [(Metric::Cpu, 90.0)].into(), ..Policy::default() };
     let cluster = ClusterSetup { spec: Arc::new(spec), policy: Arc::new(policy), auto: true };
     let cloud = account.cloud();
-    let handle = worker::start(Arc::clone(&cloud), Setup::new(vec![cluster], super::nonces()));
+    let handle = driving::start(Arc::clone(&cloud), Setup::new(vec![cluster], super::nonces()));
     sleep(MINUTE).await;
     for second in 0..62 * 60 {
         if second == 40 * 60 {

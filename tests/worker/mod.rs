@@ -11,19 +11,20 @@ use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, DropletId, Lock, Metric, Nonce, Pause};
 use dropscale::config;
-use dropscale::findings::{Finding, Level};
+use dropscale::model::findings::{Finding, Level};
 use dropscale::policy::{Policy, ScheduleEntry, SchedulePeriod};
 use dropscale::scaling::{Change, Nonces, Operation, OperationKind, Outcome};
 use dropscale::simulator::{
     ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
 };
 use dropscale::worker::{
-    AppState, ClusterSetup, ClusterState, Command, ConnectionState, EventKind, Handle, Setup, start,
+    AppState, ClusterSetup, ClusterState, Command, ConnectionState, EventKind, Handle, Setup,
 };
 use jiff::Timestamp;
 use jiff::civil::{Weekday, time};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::driving;
 use crate::sample::{sample, small_or_full};
 
 /// Constant traffic that one droplet can handle.
@@ -95,7 +96,7 @@ impl Stage {
         let (world, cloud) = world();
         let mut setup = Setup::new(vec![cluster(false)], nonces());
         change(&mut setup);
-        let handle = start(Arc::clone(&cloud), setup);
+        let handle = driving::start(Arc::clone(&cloud), setup);
         Self { world, cloud, handle }
     }
 
@@ -113,7 +114,7 @@ impl Stage {
         let stopped_at = Instant::now();
         self.handle.stop(Duration::from_millis(800)).await;
         assert!(stopped_at.elapsed() <= Duration::from_millis(800), "{:?}", stopped_at.elapsed());
-        let handle = start(Arc::clone(&self.cloud), Setup::new(vec![next], nonces()));
+        let handle = driving::start(Arc::clone(&self.cloud), Setup::new(vec![next], nonces()));
         Self { world: self.world, cloud: self.cloud, handle }
     }
 

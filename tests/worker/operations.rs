@@ -6,16 +6,17 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Pause, TemporaryLimits};
 use dropscale::control::{scaling, worker};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
 use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
 use dropscale::simulator::ApiFault;
-use dropscale::worker::{Command, ConnectionState, EventKind, Setup, start};
+use dropscale::worker::{Command, ConnectionState, EventKind, Setup};
 use tokio::time::sleep;
 
 use super::{
     Stage, cluster, count, is_recovered, is_running, nonces, rarely_polled, run, serving, started,
     succeeded, world,
 };
+use crate::driving;
 
 #[tokio::test(start_paused = true)]
 async fn a_second_command_is_refused_while_an_operation_runs() {
@@ -56,7 +57,7 @@ async fn the_cluster_is_refreshed_during_an_operation_and_its_phases_are_shown()
     assert!(phases.len() >= 4, "{phases:?}");
     counts.dedup();
     assert!(counts.len() >= 4, "refreshes during the operation: {counts:?}");
-    let next = done.plan(&Change::Up(1));
+    let next = done.plan_change(&Change::Up(1));
     assert!(next.as_ref().is_some_and(Result::is_ok), "its own lock does not count: {next:?}");
 }
 
@@ -102,7 +103,8 @@ async fn a_command_finishes_an_unfinished_operation_first() {
 async fn a_command_runs_although_another_controller_finishes_the_unfinished_operation() {
     let mut next = Stage::new(false).interrupted_by(rarely_polled()).await;
     next.until("refreshed", |c| c.observation.is_some()).await;
-    let mut other = start(Arc::clone(&next.cloud), Setup::new(vec![cluster(true)], nonces()));
+    let mut other =
+        driving::start(Arc::clone(&next.cloud), Setup::new(vec![cluster(true)], nonces()));
     drop(other.state.wait_for(|state| is_recovered(&state.clusters[0])).await.unwrap());
     other.stop(Duration::from_millis(800)).await;
     next.send(run(0, Change::Up(1))).await;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, TemporaryLimits};
-use dropscale::control::scaling::{Change, Operation, OperationKind, Resize, Selection};
-use dropscale::control::worker::{Command, ConfirmedReplacement, EventKind, Handle, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::{Change, Operation, OperationKind, Resize, Selection};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
 use dropscale::worker::ClusterState;
+use dropscale::worker::{Command, ConfirmedReplacement, EventKind, Handle, Setup, start};
 use tokio::time::sleep;
 
 use super::{cluster, count, nonces, serving, started, world};
@@ -45,7 +45,7 @@ impl Machine {
     }
 
     fn state(&self) -> ClusterState {
-        ClusterState::describing(self.0.state.borrow().clusters[0].clone())
+        self.0.state.borrow().clusters[0].clone()
     }
 
     fn dropped(&self) -> usize {

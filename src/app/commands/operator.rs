@@ -16,7 +16,7 @@ use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
     Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter, ServerErrors,
 };
-use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
+use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Observation};
 use crate::util::message::Message;
 use crate::util::text::capitalize;
@@ -34,7 +34,7 @@ pub struct CreatedClone {
 
 /// Runs the operations of a command, prints their progress, and stops them on a signal.
 pub struct Operator<'a> {
-    pub controller: ClusterController,
+    pub controller: Controller,
     pub signals: Signals,
     /// The first clone that was created.
     pub created: watch::Sender<Option<CreatedClone>>,
@@ -55,7 +55,7 @@ pub struct Operator<'a> {
 impl<'a> Operator<'a> {
     /// Creates an operator. From now on, signals interrupt operations instead of the program.
     pub fn new(
-        controller: ClusterController,
+        controller: Controller,
         session: &'a Session,
         console: Console,
     ) -> Result<Self, Failure> {

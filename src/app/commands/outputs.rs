@@ -14,9 +14,10 @@ use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::session::Session;
 use crate::control::doctor::check_capacity;
 use crate::control::scaling::Nonces;
-use crate::control::worker::{AppState, ClusterController, ClusterSetup, Evaluation};
-use crate::io::cloud::{Cloud, Usage};
+use crate::control::worker::{AppState, ClusterSetup, Controller, Evaluation};
+use crate::io::cloud::Usage;
 use crate::model::cluster::{ClusterSpec, Metric};
+use crate::simulator::SimulatedCloud;
 
 #[derive(Debug, Clone)]
 pub struct CommandOutputs {
@@ -37,13 +38,13 @@ impl CommandOutputs {
     }
 
     /// Lets `status` and `doctor` each read the cluster for themselves.
-    pub async fn read<C: Cloud>(
-        cloud: &Arc<C>,
+    pub async fn read(
+        cloud: &Arc<SimulatedCloud>,
         setup: &ClusterSetup,
         nonces: &Nonces,
     ) -> Option<Self> {
         let examine = async |metrics: Vec<Metric>| {
-            let mut controller = ClusterController::new(
+            let mut controller = Controller::new(
                 cloud.clone(),
                 cloud.hooks(),
                 cloud.cluster_settings(),

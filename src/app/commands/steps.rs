@@ -10,7 +10,7 @@ use crate::app::program::signals::is_stopping;
 use crate::control::scaling::{
     CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState, Plan, Reporter, StepState,
 };
-use crate::control::worker::ClusterController;
+use crate::control::worker::Controller;
 use crate::model::cluster::{
     ClusterSpec, MAX_NEW_DROPLETS, Nonce, Observation, round_estimate, short_list,
 };
@@ -243,7 +243,7 @@ fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -
 }
 
 /// Repeats the controller's remarks as warnings, since the board soon overwrites a status.
-pub fn repeat_remarks(controller: &mut ClusterController, console: Console) {
+pub fn repeat_remarks(controller: &mut Controller, console: Console) {
     for remark in controller.take_remarks() {
         if console.has_board() {
             console.warn(&safe(&remark, console.style));

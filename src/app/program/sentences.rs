@@ -66,7 +66,9 @@ fn during(kind: &'static OperationKind, count: u64) -> AppState {
 
 /// Returns the rows of the screen after some keys.
 fn screen(state: &AppState, keys: &str) -> Vec<String> {
-    let mut app = App::showing(Arc::new(state.clone()), fixtures::options());
+    let mut app = App::open(Arc::new(state.clone()), fixtures::options(), |_, _| {
+        Err(crate::tui::CommandError::Unknown)
+    });
     let mut terminal = Terminal::new(TestBackend::new(100, 20)).unwrap();
     terminal.draw(|frame| app.draw(frame)).unwrap();
     for key in keys.chars() {

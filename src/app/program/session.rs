@@ -15,10 +15,10 @@ use super::token_expiry::advise_renewal;
 use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
 use crate::control::journal::{Author, JournalWriter};
-use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection};
+use crate::control::observe::{CachedMetrics, MetricSelection, Observer};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
 use crate::control::scaling::Nonces;
-use crate::control::worker::{ClusterController, SharedCache};
+use crate::control::worker::{Controller, SharedCache};
 use crate::io::cloud::ConsistentCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource, WaitListener};
 use crate::io::hook::SharedSettings;
@@ -154,17 +154,13 @@ impl Session {
     }
 
     /// Returns an observer of the selected cluster that reads no metrics.
-    pub fn observer(&self) -> ClusterObserver {
+    pub fn observer(&self) -> Observer {
         self.observer_of(self.spec(), MetricSelection::default())
             .with_writes_of(Arc::clone(&self.cloud))
     }
 
-    pub fn observer_of(
-        &self,
-        spec: &Arc<ClusterSpec>,
-        selection: MetricSelection,
-    ) -> ClusterObserver {
-        ClusterObserver::new(
+    pub fn observer_of(&self, spec: &Arc<ClusterSpec>, selection: MetricSelection) -> Observer {
+        Observer::new(
             self.client.clone(),
             self.final_logs.clone(),
             self.settings.clone(),
@@ -183,16 +179,16 @@ impl Session {
         Ok(self.observer_of(self.spec(), selection).observe().await?)
     }
 
-    pub fn controller(&self) -> ClusterController {
+    pub fn controller(&self) -> Controller {
         self.controller_with(CacheUse::Display)
     }
 
-    fn controller_with(&self, cache_use: CacheUse) -> ClusterController {
+    fn controller_with(&self, cache_use: CacheUse) -> Controller {
         let spec = Arc::clone(self.spec());
         let policy = Arc::clone(self.policy());
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
         let has_forecast = policy.forecast != ForecastMode::Off;
-        let mut controller = ClusterController::new(
+        let mut controller = Controller::new(
             self.client.clone(),
             self.final_logs.clone(),
             self.settings.clone(),
@@ -217,14 +213,14 @@ impl Session {
     }
 
     /// Returns a controller that also reads what can be a problem.
-    pub fn status_controller(&self) -> ClusterController {
+    pub fn status_controller(&self) -> Controller {
         let mut controller = self.controller_with(CacheUse::Status);
         controller.show(&Self::status_metrics(), Duration::ZERO);
         controller
     }
 
     /// Returns a controller that may change the cluster.
-    pub fn scaling_controller(&self) -> ClusterController {
+    pub fn scaling_controller(&self) -> Controller {
         self.controller().with_upgrade(!self.dry_run && !self.config.read_only)
     }
 

@@ -6,7 +6,6 @@ mod action;
 mod key;
 mod number;
 mod overrides;
-pub(crate) mod released;
 mod table;
 
 use std::borrow::Cow;
@@ -110,22 +109,15 @@ enum Precedence {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Keymap {
     bindings: Vec<Binding>,
-    released: Vec<released::Binding>,
 }
 
 impl Default for Keymap {
     fn default() -> Self {
-        Self::new(table::BINDINGS.to_vec())
+        Self { bindings: table::BINDINGS.to_vec() }
     }
 }
 
 impl Keymap {
-    fn new(bindings: Vec<Binding>) -> Self {
-        let listed = &bindings[..table::BINDINGS.len()];
-        let released = listed.iter().filter_map(released::Binding::describing).collect();
-        Self { bindings, released }
-    }
-
     /// Returns one binding for each action, in the order of the help.
     pub(crate) fn listed_bindings(&self) -> &[Binding] {
         // `overrides` may append further bindings, which are not listed.

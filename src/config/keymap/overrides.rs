@@ -81,7 +81,7 @@ impl Keymap {
         free_auto_keys(&mut bindings);
         let conflicts = remove_conflicts(&mut bindings);
 
-        let mut keymap = Self::new(bindings);
+        let mut keymap = Self { bindings };
         keymap.keep_buttons_reachable();
         (keymap, conflicts)
     }

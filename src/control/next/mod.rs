@@ -20,9 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
-pub(crate) use autoscale::{
-    decided_change, due_operation, outlook, plan_dry_run, release_operation,
-};
+pub(crate) use autoscale::{outlook, plan_dry_run};
 pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::has_open_outcome;
 use jiff::Timestamp;
@@ -41,7 +39,7 @@ use crate::model::release::Deployment;
 
 /// What a command or the service wants to achieve.
 #[derive(Debug, Clone)]
-pub(crate) enum Goal {
+pub enum Goal {
     /// One round of autoscaling, and the reason for its change.
     Autoscale(Arc<Decision>, Explanation),
     /// An operation that a person has confirmed.

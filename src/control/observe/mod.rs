@@ -22,8 +22,9 @@ pub(crate) use account::allowance::Allowance;
 pub(crate) use account::watched::{Interest, MetricResponses, WatchedMetrics};
 pub(crate) use account::{Gap, listing_requests, read_account};
 pub use fetch::budget::{detail_interval, steps_per_reading};
+pub use fetch::cached::CachedMetrics;
 pub(crate) use fetch::cached::{
-    CacheOwner, CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
+    CacheOwner, CachedFirewalls, CachedResponse, CachedSeries, CachedStatus,
 };
 use fetch::failing::FailingSources;
 use fetch::schedule::FetchSchedule;
@@ -82,7 +83,7 @@ pub struct MetricSelection {
 }
 
 /// Reads one cluster repeatedly.
-pub(crate) struct ClusterObserver {
+pub struct Observer {
     cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
     pub settings: SharedSettings,
@@ -118,7 +119,7 @@ pub(crate) struct ClusterObserver {
     custom_metrics: Vec<own::CustomMetricReader>,
 }
 
-impl ClusterObserver {
+impl Observer {
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,

@@ -3,9 +3,7 @@
 
 use serde::{Serialize, Serializer};
 
-use super::{Phase, Selection};
-use crate::compat::scaling as released;
-use crate::model::cluster::DropletId;
+use super::Phase;
 use crate::model::policy::ScalingAction;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -129,9 +127,6 @@ pub struct OperationKind {
     pub is_scaling: bool,
     /// Its phases, in order. Those of a recovery depend on what is unfinished.
     pub phases: &'static [Phase],
-    /// Returns the change that a key or a command asks for while this droplet is selected. Only
-    /// other programs use it.
-    pub request: fn(Option<DropletId>) -> Option<released::Change>,
 }
 
 impl OperationKind {
@@ -225,7 +220,6 @@ impl OperationKind {
             Phase::Health,
             Phase::Cleanup,
         ],
-        request: |_| Some(released::Change::Up(1)),
     };
 
     pub(crate) const PREEMPTED: &'static Self =
@@ -249,11 +243,6 @@ impl OperationKind {
             Phase::Delete,
             Phase::Cleanup,
         ],
-        request: |droplet| {
-            Some(released::Change::Down(
-                droplet.map_or(Selection::Count(1), |droplet| Selection::Droplets(vec![droplet])),
-            ))
-        },
     };
 
     pub(crate) const START_DRAINING: &'static Self =
@@ -290,7 +279,6 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: true,
         phases: &[],
-        request: |_| Some(released::Change::Recover),
     };
 
     /// Takes a droplet out of the load balancer.
@@ -304,7 +292,6 @@ impl OperationKind {
         direction: ScalingAction::Down,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Mark, Phase::Detach],
-        request: |droplet| droplet.map(released::Change::Detach),
     };
 
     /// Puts a droplet back behind the load balancer.
@@ -318,7 +305,6 @@ impl OperationKind {
         direction: ScalingAction::Up,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Attach, Phase::Cleanup, Phase::Health],
-        request: |droplet| droplet.map(released::Change::Attach),
     };
 
     pub const POWER_ON: &'static Self = &Self {
@@ -331,7 +317,6 @@ impl OperationKind {
         direction: ScalingAction::Up,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Boot, Phase::Health],
-        request: |droplet| droplet.map(released::Change::PowerOn),
     };
 
     pub(crate) const REBOOT: &'static Self = &Self {
@@ -351,7 +336,6 @@ impl OperationKind {
             Phase::Attach,
             Phase::Health,
         ],
-        request: |_| None,
     };
 
     pub(crate) const POWER_CYCLE: &'static Self = &Self {
@@ -375,7 +359,6 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Mark],
-        request: |_| None,
     };
 
     /// The wording for a `DEPLOY` that would have started a rollback.
@@ -392,7 +375,6 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: true,
         phases: &[],
-        request: |_| None,
     };
 
     pub(crate) const ROLL_BACK: &'static Self =
@@ -416,7 +398,6 @@ impl OperationKind {
             Phase::Attach,
             Phase::Health,
         ],
-        request: |_| None,
     };
 
     /// Sets limits for a while, or ends them.
@@ -430,7 +411,6 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: false,
         phases: &[Phase::Cleanup],
-        request: |_| None,
     };
 
     pub(crate) const FORGET_LIMIT: &'static Self = &Self {
@@ -451,7 +431,6 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: false,
         phases: &[Phase::Cleanup],
-        request: |_| None,
     };
 
     pub(crate) const RESUME: &'static Self = &Self {

@@ -38,12 +38,12 @@ mod verb;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
-pub(crate) use housekeeping::delete_each_tag;
+pub use housekeeping::delete_each_tag;
 pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
 pub(crate) use kind::Kind;
 pub use kind::OperationKind;
 pub use operation::Operation;
-pub(crate) use operation::{ConfirmedRelease, Origin};
+pub use operation::{ConfirmedRelease, Origin};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::detach::{Shortage, advise_addition};
 pub use operations::{
@@ -66,9 +66,9 @@ pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
-pub(crate) use scaler::ClusterScaler;
 pub use scaler::Nonces;
-pub(crate) use steering::Steering;
+pub use scaler::Scaler;
+pub use steering::Steering;
 pub(crate) use steps::{DropletStep, StepState, reconstruct};
 pub(crate) use verb::Verb;
 

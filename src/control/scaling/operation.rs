@@ -10,12 +10,12 @@ use crate::model::policy::{Decision, Explanation};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
     pub change: Change,
-    pub(crate) origin: Origin,
+    pub origin: Origin,
 }
 
 /// How an operation has come about.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Origin {
+pub enum Origin {
     Autoscaling {
         decision: Arc<Decision>,
         /// The reason of the decision, with the droplets that are its cause. A recovery has none.
@@ -39,9 +39,9 @@ pub(crate) enum Origin {
     Retry { required_count: Option<usize> },
     /// Finishes additions that were handed over.
     Continuation,
-    /// A rehearsal or a program that uses the library has asked. Both take the outcome as final, so
-    /// the operation keeps the lock until the load balancer has confirmed its clones.
-    Program,
+    /// A rehearsal takes the outcome as final, so the operation keeps the lock until the load
+    /// balancer has confirmed its clones.
+    Rehearsal,
 }
 
 impl Operation {
@@ -54,7 +54,7 @@ impl Operation {
         Self { change: Change::Recover, origin: Origin::Retry { required_count } }
     }
 
-    pub(crate) fn decision(&self) -> Option<&Arc<Decision>> {
+    pub fn decision(&self) -> Option<&Arc<Decision>> {
         if let Origin::Autoscaling { decision, .. } = &self.origin { Some(decision) } else { None }
     }
 
@@ -76,7 +76,7 @@ impl Operation {
         matches!(self.origin, Origin::Autoscaling { .. } | Origin::Continuation)
     }
 
-    pub(crate) fn kind(&self) -> &'static OperationKind {
+    pub fn kind(&self) -> &'static OperationKind {
         self.change.kind()
     }
 
@@ -117,7 +117,7 @@ impl Operation {
 
 /// A release, with the snapshots that its confirmed plan has named for deletion.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct ConfirmedRelease {
+pub struct ConfirmedRelease {
     pub deployment: Deployment,
     pub approved_snapshots: Vec<SnapshotProof>,
 }

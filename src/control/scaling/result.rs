@@ -257,7 +257,7 @@ impl Done {
 pub(super) type DropletResult = Result<Done, OperationError>;
 
 /// An operation that has ended, with the details that the public `OperationState` lacks.
-pub(crate) struct OperationEnd {
+pub struct OperationEnd {
     pub state: OperationState,
     /// The text of its outcome.
     pub message: Message,

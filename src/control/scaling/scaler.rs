@@ -16,7 +16,7 @@ use super::result::{
 use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, Origin, Steering, backoff};
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
 use crate::model::policy::Policy;
@@ -24,7 +24,7 @@ use crate::model::policy::Policy;
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
 
-pub(crate) struct ClusterScaler {
+pub struct Scaler {
     cloud: Arc<dyn DynCloud>,
     pub spec: Arc<ClusterSpec>,
     policy: Arc<Policy>,
@@ -34,7 +34,7 @@ pub(crate) struct ClusterScaler {
     record_output: Option<OutputRecorder>,
 }
 
-impl ClusterScaler {
+impl Scaler {
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         spec: Arc<ClusterSpec>,
@@ -62,7 +62,7 @@ impl ClusterScaler {
 
     pub fn run(
         &self,
-        observer: ClusterObserver,
+        observer: Observer,
         operation: Operation,
         report: Reporter,
     ) -> BoxFuture<'_, OperationEnd> {
@@ -111,7 +111,7 @@ impl ClusterScaler {
         }
     }
 
-    fn start(&self, observer: ClusterObserver, operation: Operation, report: Reporter) -> Run {
+    fn start(&self, observer: Observer, operation: Operation, report: Reporter) -> Run {
         let nonce = (self.nonces)();
         let state = OperationState {
             nonce: nonce.clone(),
@@ -251,15 +251,14 @@ mod tests {
         let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
         let cloud = Arc::new(SimulatedCloud::new(world, clock));
         let spec = Arc::new(scenario.cluster_spec());
-        let observer = ClusterObserver::new(
+        let observer = Observer::new(
             cloud.clone(),
             Arc::new(Processes),
             SharedSettings::none(),
             Arc::clone(&spec),
             MetricSelection::default(),
         );
-        let scaler =
-            ClusterScaler::new(cloud, spec, Arc::new(policy()), Arc::new(|| Nonce::new(1)));
+        let scaler = Scaler::new(cloud, spec, Arc::new(policy()), Arc::new(|| Nonce::new(1)));
         let run = scaler.start(observer, Operation::requested(Change::Up(1)), Arc::new(|_| {}));
 
         let base = run.lock_cluster().await.unwrap().0.base.unwrap();

@@ -7,7 +7,7 @@ use super::{ReversibleRemovals, WaitingResize};
 
 /// The default lets an operation run without any influence.
 #[derive(Clone, Default)]
-pub(crate) struct Steering {
+pub struct Steering {
     pub resize: WaitingResize,
     pub reversible: ReversibleRemovals,
     pub urgent: UrgentChange,

@@ -60,7 +60,7 @@ pub struct Cluster {
     pub is_healthy: bool,
 }
 
-pub(crate) struct ClusterBuilder<'a> {
+pub struct Builder<'a> {
     pub(super) cloud: &'a dyn DynCloud,
     pub(super) report: &'a dyn Fn(&str),
     /// The certificate that a new load balancer gets.
@@ -79,7 +79,7 @@ pub(crate) enum BuildStage {
     Health,
 }
 
-impl<'a> ClusterBuilder<'a> {
+impl<'a> Builder<'a> {
     pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
         Self { cloud, report, certificate_id: None, on_stage: &|_| {}, reminds: true }
     }

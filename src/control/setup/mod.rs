@@ -18,7 +18,8 @@ mod snapshot_choice;
 mod steps;
 mod undo;
 
-pub(crate) use builder::{BuildStage, ClusterBuilder};
+pub(crate) use builder::BuildStage;
+pub use builder::Builder;
 pub use builder::{Cluster, SetupError};
 pub(crate) use ceiling::Ceiling;
 pub(crate) use certificate::{

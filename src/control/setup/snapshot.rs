@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use super::builder::{ClusterBuilder, Delays, SetupError, search};
+use super::builder::{Builder, Delays, SetupError, search};
 use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, elapsed,
@@ -32,7 +32,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Takes snapshots. Unlike a [`ClusterBuilder`], it can move between threads.
+/// Takes snapshots. Unlike a [`Builder`], it can move between threads.
 pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
     pub cloud: &'a dyn DynCloud,
     pub report: &'a R,
@@ -336,7 +336,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     }
 }
 
-impl ClusterBuilder<'_> {
+impl Builder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         let taker = SnapshotTaker {

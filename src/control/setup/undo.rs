@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future;
 
-use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::control::observe::{MetricSelection, Observer};
 use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -204,8 +204,8 @@ fn observer(
     hooks: &Arc<dyn Hooks>,
     settings: &SharedSettings,
     spec: &Arc<ClusterSpec>,
-) -> ClusterObserver {
-    ClusterObserver::new(
+) -> Observer {
+    Observer::new(
         Arc::clone(cloud),
         Arc::clone(hooks),
         settings.clone(),

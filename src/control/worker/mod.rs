@@ -27,15 +27,15 @@ pub use control_loop::state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
     Quantity, cluster_flag,
 };
-pub(crate) use controller::ClusterController;
+pub use controller::Controller;
 #[cfg(test)]
 pub(crate) use controller::evaluation::Decided;
-pub(crate) use controller::evaluation::Evaluation;
-pub(crate) use controller::presence::Autoscaling;
+pub use controller::evaluation::Evaluation;
+pub use controller::presence::Autoscaling;
 #[doc(hidden)]
 pub(crate) use driver::reboots::Damage;
 pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};
 #[doc(hidden)]
 pub use driver::replacement::Replacement;
-pub(crate) use driver::{Driver, DriverError, cancelled_by};
+pub use driver::{Driver, DriverError, cancelled_by};

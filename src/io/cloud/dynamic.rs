@@ -28,7 +28,7 @@ use crate::model::cluster::{
 macro_rules! requests {
     ($($name:ident($($argument:ident: $type:ty),*) -> $response:ty;)*) => {
         /// The calls of [`Cloud`] with boxed futures. Every cloud implements it.
-        pub(crate) trait DynCloud: Send + Sync + 'static {
+        pub trait DynCloud: Send + Sync + 'static {
             $(fn $name<'a>(&'a self, $($argument: $type),*) -> BoxFuture<'a, Result<$response>>;)*
 
             fn with_log(&self, recent: &RecentRequests) -> Arc<dyn DynCloud>;

@@ -14,7 +14,6 @@ mod request;
 mod types;
 
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use certificates::{AccountCertificate, CertificateState, NewCertificate};
@@ -35,7 +34,6 @@ pub use types::{
 #[doc(hidden)]
 pub use types::{DropletListing, PoolListing, RebootMethod, SnapshotListing};
 
-use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
     LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
@@ -347,20 +345,6 @@ pub trait Cloud: Send + Sync + 'static {
         series: LoadBalancerSeries,
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
-
-    /// Returns the runner of the user's hooks. The types in `compat` get it from here, because they
-    /// have no parameter for it.
-    #[doc(hidden)]
-    fn hooks(&self) -> Arc<dyn Hooks> {
-        Arc::new(Processes)
-    }
-
-    /// Returns the newer settings for the types of `compat`. Only tests have any: the released
-    /// loaders refuse a configuration whose hooks would be lost.
-    #[doc(hidden)]
-    fn cluster_settings(&self) -> SharedSettings {
-        SharedSettings::none()
-    }
 
     fn clock(&self) -> &ServerClock;
 

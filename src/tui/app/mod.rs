@@ -22,6 +22,7 @@ use account::AccountVisit;
 use jiff::Timestamp;
 use past::Present;
 
+use super::Options;
 use super::command::CommandParser;
 use super::demo::Demo;
 use super::event_loop::mouse::Pointer;
@@ -34,7 +35,6 @@ use super::status::health::late_at;
 use super::stopwatch::Stopwatch;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
-use super::{Options, ReleasedState};
 use crate::config::Config;
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
@@ -138,7 +138,6 @@ struct Inspected {
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
-    pub(crate) released: ReleasedState,
     /// The live samples of the present, while recorded ones take their place.
     present: Option<Present>,
     /// The overview or the account, then the open tab if it is another one, then its details.
@@ -167,11 +166,7 @@ pub struct App {
 
 impl App {
     /// Opens the overview, or the list of clusters.
-    pub(crate) fn open(
-        state: Arc<AppState>,
-        options: Options,
-        parse_command: CommandParser,
-    ) -> Self {
+    pub fn open(state: Arc<AppState>, options: Options, parse_command: CommandParser) -> Self {
         let first_page = match options.first_page {
             Some(word) => PageName::from_word(word),
             None if options.shows_clusters => Some(PageName::Clusters),
@@ -180,7 +175,6 @@ impl App {
         let mut app = Self {
             shared: AppShared::new(Arc::clone(&state), options, parse_command),
             latest: state,
-            released: ReleasedState::default(),
             present: None,
             pages: Vec::new(),
             previous_tab: Tab::default(),
@@ -235,7 +229,7 @@ impl App {
     }
 
     /// Returns what the current page sees.
-    pub(crate) fn page_context(&self) -> Context<'_> {
+    pub fn page_context(&self) -> Context<'_> {
         self.shared.context(self.page().map_or("", |page| &page.filter))
     }
 
@@ -270,7 +264,6 @@ impl App {
 
     fn show_latest(&mut self) {
         self.shared.state = Arc::clone(&self.latest);
-        self.released = ReleasedState::default();
         self.update_time();
         self.change_live(Live::show_newest);
         let last = self.pages.len() - 1;

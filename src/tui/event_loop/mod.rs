@@ -52,7 +52,7 @@ impl TuiExit {
     }
 }
 
-pub(crate) struct Closed {
+pub struct Closed {
     pub exit: TuiExit,
     /// The last state that the interface has seen.
     pub state: Arc<AppState>,
@@ -60,7 +60,7 @@ pub(crate) struct Closed {
     pub dropped: Vec<Command>,
 }
 
-pub(crate) struct TerminalSettings {
+pub struct TerminalSettings {
     pub options: watch::Receiver<Options>,
     /// Adapts the theme of the options to the terminal's background. Without it, the theme stays.
     pub appearance: Option<Appearance>,
@@ -69,7 +69,7 @@ pub(crate) struct TerminalSettings {
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
 /// the main thread and outside of any runtime. A signal ends the process within two seconds, even
 /// if this thread is stuck in a write.
-pub(crate) fn show(
+pub fn show(
     state: watch::Receiver<Arc<AppState>>,
     reviews: watch::Receiver<Reviews>,
     config: watch::Receiver<Option<Arc<Config>>>,

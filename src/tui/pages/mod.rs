@@ -59,7 +59,8 @@ mod tests {
         });
         state.clusters[0].findings = Arc::new(vec![Finding::for_cluster(unread)]);
         state.clusters[0].assess();
-        let app = App::showing(Arc::new(state), options);
+        let app =
+            App::open(Arc::new(state), options, |_, _| Err(crate::tui::CommandError::Unknown));
         let context = app.page_context();
         assert_eq!(
             context.complete("run `dropscale adopt`"),

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyModifiers};
-use dropscale::control::worker::{AppState, Handle};
-use dropscale::recording::{Playback, RecordedPeriod, Recorder, find_incidents, record_state};
+use dropscale::control::recording::{
+    Playback, RecordedPeriod, Recorder, find_incidents, record_state,
+};
 use dropscale::simulator::SharedWorld;
 use dropscale::tui::{Options, RecordedPast, fixtures};
+use dropscale::worker::{AppState, Handle};
 use fastrand::Rng;
 use jiff::Timestamp;
 use tempfile::TempDir;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::DropletId;
-use dropscale::control::scaling::{Change, Resize, Selection};
-use dropscale::control::worker::{AppState, Command, Handle};
-use dropscale::logs::Collector;
+use dropscale::io::logs::Collector;
 use dropscale::scaling::Outcome;
+use dropscale::scaling::{Change, Resize, Selection};
 use dropscale::simulator::State;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::{AppState, Command, Handle};
 use fastrand::Rng;
 use tokio::time::{Instant, sleep, timeout};
 

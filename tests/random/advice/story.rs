@@ -3,14 +3,15 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::Command;
 use dropscale::scaling::Deployment;
+use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::Flaw;
+use dropscale::worker::Command;
 use fastrand::Rng;
 use tokio::sync::mpsc::Sender;
 use tokio::time::sleep;
 
+use crate::driving::Drive;
 use crate::random::traffic::day::{Day, Kind, Trouble};
 use crate::random::traffic::run::{MINUTE, Stage};
 
@@ -136,6 +137,6 @@ impl Story {
             let operation = Operation::requested(Change::Deploy(deployment));
             return interface.send(Command::Run { cluster: 0, operation }).await.unwrap();
         }
-        Box::pin(controller.release(&deployment, &|_| {}, Arc::new(|_| {}), pending())).await;
+        Box::pin(controller.deploy(&deployment, &|_| {}, Arc::new(|_| {}), pending())).await;
     }
 }

@@ -4,11 +4,10 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use dropscale::NotificationFeed;
-use dropscale::cloud::Cloud;
-use dropscale::control::worker::{ClusterState, start};
+use dropscale::app::service::NotificationFeed;
 use dropscale::scaling::{self, Deployment, Nonces};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
+use dropscale::worker::ClusterState;
 use dropscale::worker::{ClusterSetup, Controller, Setup};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -16,6 +15,8 @@ use super::fault::{Fault, newest};
 use super::guard::{AUTOSCALING, Guard, PERSON};
 use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
 use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
+use crate::driving;
+use crate::driving::Drive;
 use crate::random::actors::run::queue_workers::{Queue, Workers};
 use crate::random::promises;
 use crate::simulation::Simulation;
@@ -133,9 +134,9 @@ impl<'a> Stage<'a> {
         Arc::new(move || guard.lock().unwrap().draw_nonce(caller))
     }
 
-    fn controller(&self, caller: u32) -> Controller<SimulatedCloud> {
+    fn controller(&self, caller: u32) -> Controller {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
-        Controller::new(self.cloud(caller), spec, policy, &[], Duration::ZERO, self.nonces(caller))
+        driving::controller(self.cloud(caller), spec, policy, self.nonces(caller))
     }
 
     /// Changes the traffic, starts and ends the fault, and records the truth.
@@ -206,7 +207,7 @@ impl<'a> Stage<'a> {
         let setup = Setup::new(vec![self.setup.clone()], self.nonces(AUTOSCALING));
         let setup = Setup { focus: None, range: Duration::ZERO, ..setup };
         let cloud = self.cloud(AUTOSCALING);
-        let handle = start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
+        let handle = driving::start(Arc::clone(&cloud), setup);
 
         let mut feed = NotificationFeed::default();
         let mut last_result = None;
@@ -286,7 +287,7 @@ impl<'a> Stage<'a> {
         };
 
         let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
-        let end = controller.release(&deployment, &|_| {}, Arc::new(|_| {}), pending()).await;
+        let end = controller.deploy(&deployment, &|_| {}, Arc::new(|_| {}), pending()).await;
         format!("{:?}", end.result)
     }
 }

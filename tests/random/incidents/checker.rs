@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use dropscale::recording::{Incident, closing_headline};
+use dropscale::control::recording::{Incident, closing_headline};
 use jiff::Timestamp;
 use regex::Regex;
 

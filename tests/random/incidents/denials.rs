@@ -3,8 +3,8 @@
 use std::fs;
 
 use dropscale::cluster::DropletId;
-use dropscale::control::scaling::{Change, Selection};
-use dropscale::recording::closing_headline;
+use dropscale::control::recording::closing_headline;
+use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::Traffic;
 
 use super::{CONFIG, Night, SCENARIO};

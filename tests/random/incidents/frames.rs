@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::Nonce;
-use dropscale::control::scaling::Change;
-use dropscale::control::worker::{AppState, ClusterState, ConnectionState, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
-use dropscale::recording::Recorder;
+use dropscale::control::recording::Recorder;
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::Change;
 use dropscale::simulator::{SimulatedCloud, World};
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::{AppState, ClusterState, ConnectionState, Setup, start};
 use regex::Regex;
 
 use super::{API, MINUTE, Night, RETENTION};

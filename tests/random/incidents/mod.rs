@@ -14,19 +14,19 @@ use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, Nonce};
 use dropscale::config::parse_str;
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{
-    AppState, ClusterSetup, ClusterState, Command, Event, Handle, Setup, start,
-};
-use dropscale::hook::{ClusterSettings, Processes, SharedSettings};
-use dropscale::recording::{
+use dropscale::control::recording::{
     Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
     record_state,
 };
-use dropscale::release::Deployment;
+use dropscale::io::hook::{ClusterSettings, Processes, SharedSettings};
+use dropscale::model::release::Deployment;
+use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, World};
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
+use dropscale::worker::{
+    AppState, ClusterSetup, ClusterState, Command, Event, Handle, Setup, start,
+};
 use tempfile::TempDir;
 
 use super::advice::events::find_repetition;
@@ -213,7 +213,7 @@ impl Morning {
 
 fn open(state: AppState, options: Options, folder: &Path, own_run: &str) -> Morning {
     let (cluster, mut recording) = (&state.clusters[0], RecordedPeriod::default());
-    let key = dropscale::recording::RecordingKey::new(API, "web", None);
+    let key = dropscale::control::recording::RecordingKey::new(API, "web", None);
     recording.read(folder, key, [0, i64::MAX]).unwrap();
     let replay = Arc::new(Playback::new(&recording, &cluster.history, own_run));
     let incidents =

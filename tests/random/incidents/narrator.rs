@@ -2,7 +2,7 @@
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::DropletId;
-use dropscale::control::scaling::Selection;
+use dropscale::scaling::Selection;
 
 use super::*;
 

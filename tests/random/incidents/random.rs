@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::DropletId;
-use dropscale::control::scaling::{Change, Outcome, Selection};
-use dropscale::control::worker::{AppState, EventKind};
+use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault, Traffic, World};
+use dropscale::worker::{AppState, EventKind};
 use fastrand::Rng;
 use tokio::sync::watch;
 

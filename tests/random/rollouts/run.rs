@@ -10,16 +10,19 @@ use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{
     Droplet, RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
 };
-use dropscale::control::worker::{RebootSeries, Replacement};
-use dropscale::observe::{MetricSelection, Observer};
-use dropscale::release::ReleaseProgress;
+use dropscale::model::release::ReleaseProgress;
+use dropscale::observe::MetricSelection;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, RollingTask, Scaler};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
-use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
+use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
+use dropscale::worker::{RebootSeries, Replacement};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shift::{HANGING, Patch, Shift, Task};
+use crate::driving;
+use crate::driving::Drive;
+use crate::driving::Operate;
 use crate::random::monitor::{Monitor, Violation};
 use crate::simulation::Simulation;
 
@@ -166,7 +169,10 @@ pub fn run(shift: &Shift) -> Outcome {
         let monitor = stage.world.with(|world| Monitor::install(world, &stage.setup));
         let _service = shift.has_service.then(|| {
             let setup = Setup::new(vec![stage.setup.clone()], stage.nonces.clone());
-            start(stage.cloud.clone(), Setup { focus: None, range: Duration::ZERO, ..setup })
+            driving::start(
+                stage.cloud.clone(),
+                Setup { focus: None, range: Duration::ZERO, ..setup },
+            )
         });
         tokio::select! {
             biased;
@@ -285,9 +291,9 @@ impl Stage {
         sleep(PAUSE_BETWEEN_TASKS).await;
     }
 
-    fn controller(&self) -> Controller<SimulatedCloud> {
+    fn controller(&self) -> Controller {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
-        Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
+        driving::controller(self.cloud.clone(), spec, policy, self.nonces.clone())
     }
 
     async fn carry_out(&self, task: Task) -> Result<(), ReleaseError> {
@@ -334,9 +340,12 @@ impl Stage {
     async fn update(&self) -> Result<(), ReleaseError> {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
         let base = self.controller().read_for_release().await.unwrap().base.unwrap();
-        let observer = Observer::new(self.cloud.clone(), spec.clone(), MetricSelection::default());
+        let observer =
+            driving::observer(self.cloud.clone(), spec.clone(), MetricSelection::default());
         let scaler = Scaler::new(self.cloud.clone(), spec, policy, self.nonces.clone());
-        scaler.run(observer, Operation::requested(Change::Detach(base)), Arc::new(|_| {})).await;
+        scaler
+            .operate(observer, Operation::requested(Change::Detach(base)), Arc::new(|_| {}))
+            .await;
         self.release_base(true).await
     }
 
@@ -373,7 +382,7 @@ impl Stage {
     async fn follow(&self, deployment: &Deployment) -> Result<(), ReleaseError> {
         let say = |text: &str| self.say(text);
         let mut controller = self.controller();
-        let end = Box::pin(controller.release(deployment, &say, Arc::new(|_| {}), pending())).await;
+        let end = Box::pin(controller.deploy(deployment, &say, Arc::new(|_| {}), pending())).await;
         if let Some(seen) = &end.observation {
             self.say(&ReleaseProgress::new(seen, &self.setup.spec, &self.setup.policy).text);
         }

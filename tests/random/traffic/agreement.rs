@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Mutex;
 
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::tui::fixtures;
 
 use super::day::{Day, Driver, Kind, Rule, Trouble};

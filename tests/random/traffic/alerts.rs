@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use dropscale::NotificationFeed;
+use dropscale::app::service::NotificationFeed;
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;

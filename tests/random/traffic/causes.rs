@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;

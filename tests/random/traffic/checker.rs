@@ -1,7 +1,7 @@
 //! Judges a day by the simulator's truth. These checks hold on every seed, and `score` measures
 //! how good the decisions are.
 
-use dropscale::findings::Level;
+use dropscale::model::findings::Level;
 
 use super::day::{Day, Kind};
 use super::overload;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use regex::Regex;
 
 use super::causes::draw_with_incident;

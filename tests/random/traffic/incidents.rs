@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::cluster::DropletSeries;
 use dropscale::simulator::{ApiFault, RequestKind};
 use tokio::time::sleep;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use dropscale::CommandOutputs;
-use dropscale::control::worker::AppState;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::tui::fixtures;
+use dropscale::worker::AppState;
 use tokio::time::{Instant, interval_at, sleep};
 
 use super::day::Day;

@@ -1,12 +1,13 @@
 //! Days on which a person takes a failing droplet out, while the service scales.
 
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::cluster::RecordedReason;
-use dropscale::control::scaling::Change;
+use dropscale::scaling::Change;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::day::{Day, Kind, Trouble, Workers};
 use super::run::{MINUTE, Outcome, Scaling, run_with};
+use crate::driving::Drive;
 
 /// The first clone that is tried serves by then.
 const TAKEN_OUT_AT: u32 = 18;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::day::{Day, Kind, Rule, Trouble};
 use super::run::{MINUTE, Outcome, Stage, run, run_with};
 use super::shared;
+use crate::driving::Drive;
 
 const TARGET: f64 = 60.0;
 const POOL_COOLDOWN: Duration = Duration::from_secs(600);

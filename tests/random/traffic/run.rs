@@ -5,19 +5,21 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::NotificationFeed;
-use dropscale::cloud::Cloud;
-use dropscale::cluster::{RecordedReason, ScalingRecord, Series};
-use dropscale::control::worker::{Handle, start};
-use dropscale::findings::Level;
-use dropscale::hook::{ClusterSettings, SharedSettings};
+use dropscale::app::service::NotificationFeed;
+use dropscale::cluster::{RecordedReason, ScalingRecord};
+use dropscale::io::hook::{ClusterSettings, SharedSettings};
+use dropscale::model::findings::Level;
+use dropscale::observe::CachedMetrics;
 use dropscale::scaling::Nonces;
 use dropscale::simulator::{SharedWorld, SimulatedCloud, World};
+use dropscale::worker::Handle;
 use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup};
 use jiff::Timestamp;
 use tokio::time::sleep;
 
 use super::day::{Day, Driver};
+use crate::driving;
+use crate::driving::Drive;
 use crate::random::monitor::{Monitor, Violation};
 use crate::sample::sample;
 use crate::simulation::Simulation;
@@ -131,22 +133,22 @@ pub struct Stage {
 }
 
 impl Stage {
-    pub fn controller(&self) -> Controller<SimulatedCloud> {
+    pub fn controller(&self) -> Controller {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
-        Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
+        driving::controller(self.cloud.clone(), spec, policy, self.nonces.clone())
     }
 
     /// Starts a control loop without a screen, so that it reads no metrics for charts.
     pub fn start_service(&self) -> Handle {
         let setup =
             Setup { focus: None, ..Setup::new(vec![self.setup.clone()], self.nonces.clone()) };
-        start(self.cloud.clone(), self.cloud.hooks(), self.cloud.cluster_settings(), setup)
+        driving::start(self.cloud.clone(), setup)
     }
 
     pub fn start_interface(&self, auto: bool) -> Handle {
         let setup =
             Setup::new(vec![ClusterSetup { auto, ..self.setup.clone() }], self.nonces.clone());
-        start(self.cloud.clone(), self.cloud.hooks(), self.cloud.cluster_settings(), setup)
+        driving::start(self.cloud.clone(), setup)
     }
 
     async fn run_service(&self) {
@@ -204,12 +206,13 @@ impl Stage {
     }
 
     async fn run_timer(&self) {
-        let cache = Arc::new(Mutex::new(Series::default()));
+        let cache = Arc::new(Mutex::new(Arc::default()));
         loop {
-            let known = cache.lock().unwrap().clone();
+            let requests = Arc::clone(&cache.lock().unwrap());
+            let known = CachedMetrics { requests, ..CachedMetrics::default() };
             let cache = Arc::clone(&cache);
-            let save = move |requests: &Series| cache.lock().unwrap().clone_from(requests);
-            let mut controller = self.controller().with_requests(known, save);
+            let save = move |known: CachedMetrics| *cache.lock().unwrap() = known.requests;
+            let mut controller = self.controller().with_cache(known, Arc::new(save));
 
             let evaluation = controller.evaluate().await.unwrap();
             controller.act(&evaluation, Arc::new(|_| {}), pending()).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use dropscale::control::scaling::Outcome;
+use dropscale::scaling::Outcome;
 
 use super::day::{Day, Wish};
 

@@ -7,17 +7,18 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Metric, Nonce};
-use dropscale::control::scaling::{Change, Outcome};
-use dropscale::control::worker::{ClusterSetup, Handle, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
-use dropscale::release::Deployment;
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::model::release::Deployment;
 use dropscale::scaling::Phase;
+use dropscale::scaling::{Change, Outcome};
 use dropscale::simulator::{Call, Droplet, Flaw, LastingFault, State, World};
 use dropscale::worker::ReleaseError;
+use dropscale::worker::{ClusterSetup, Handle, Setup, start};
 use tokio::time::{sleep, timeout};
 
 use super::day::{Day, Fate, Victim, Wish};
 use super::laws::{Facts, Life, ms};
+use crate::driving::Drive;
 use crate::random::monitor::{Monitor, Violation, has_operation, has_tag, is_leaving};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
@@ -175,7 +176,7 @@ async fn run_command(wish: Wish, bench: &Bench, subject: DropletId) -> Outcome {
         }
         Wish::Rollback | Wish::RollbackOfCanary => {
             let rollback = bench.request("--undo").await;
-            let release = controller.release(&rollback, &|_| {}, Arc::new(|_| {}), pending());
+            let release = controller.deploy(&rollback, &|_| {}, Arc::new(|_| {}), pending());
             return match Box::pin(release).await.result {
                 Ok(()) => Outcome::Done(String::new()),
                 Err(ReleaseError::Refused(refusal)) => Outcome::Refused(refusal.to_string()),

@@ -139,7 +139,7 @@ fn an_allow_list_and_a_database_that_name_the_reserved_ip_are_notes() {
 fn the_token_of_the_guide_gets_one_note_about_what_it_cannot_read() {
     let mut limited = scenario(0, 0.25);
     limited.account.scopes =
-        Some(dropscale::doctor::SCOPES.split_whitespace().map(str::to_owned).collect());
+        Some(dropscale::control::doctor::SCOPES.split_whitespace().map(str::to_owned).collect());
     let (code, text) = doctor(&Api::of(&limited).url);
     assert_eq!(code, 0, "{text}");
     assert!(text.contains("may not read them: managed databases, volumes\n"), "{text}");
@@ -149,7 +149,8 @@ fn the_token_of_the_guide_gets_one_note_about_what_it_cannot_read() {
 #[test]
 fn a_token_that_scales_must_see_the_firewalls() {
     let mut limited = scenario(0, 0.25);
-    let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|it| *it != "firewall:read");
+    let scopes =
+        dropscale::control::doctor::SCOPES.split_whitespace().filter(|it| *it != "firewall:read");
     limited.account.scopes = Some(scopes.map(str::to_owned).collect());
     let api = Api::of(&limited);
     let (code, text) = doctor(&api.url);

@@ -120,7 +120,7 @@ fn every_suggested_command_has_the_configuration_once_and_is_understood() {
 
         let words = shell_words::split(suggested(&text)).unwrap();
         assert_eq!(words.iter().filter(|word| **word == path).count(), 1, "{line}: {text}");
-        let is_understood = dropscale::commands::command_line().try_get_matches_from(&words);
+        let is_understood = dropscale::app::commands::command_line().try_get_matches_from(&words);
         assert!(is_understood.is_ok(), "{line}: {text}");
     }
 }

@@ -38,8 +38,9 @@ fn a_missing_scope_is_exit_code_4_and_named() {
 #[test]
 fn a_token_that_only_reads_is_exit_code_4_for_every_operation() {
     let mut scenario = scenario(2, 8.0);
-    let scopes =
-        dropscale::doctor::SCOPES.split_whitespace().filter(|scope| scope.ends_with(":read"));
+    let scopes = dropscale::control::doctor::SCOPES
+        .split_whitespace()
+        .filter(|scope| scope.ends_with(":read"));
     scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
     let api = Api::of(&scenario);
 
@@ -74,7 +75,8 @@ fn a_scope_that_is_missed_halfway_is_exit_code_4() {
     ];
     for (missing, line) in sample(5, cases) {
         let mut scenario = scenario(2, 0.25);
-        let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|scope| *scope != missing);
+        let scopes =
+            dropscale::control::doctor::SCOPES.split_whitespace().filter(|scope| *scope != missing);
         scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
 
         let arguments: Vec<&str> = line.split(' ').collect();

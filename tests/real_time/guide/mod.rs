@@ -214,7 +214,7 @@ fn each_command_in_a_shell_block_of_the_manual_is_understood() {
         {
             let words = shell_words::split(line).unwrap();
             let words = words.iter().take_while(|word| !["|", "<", ">"].contains(&word.as_str()));
-            dropscale::commands::command_line()
+            dropscale::app::commands::command_line()
                 .try_get_matches_from(words)
                 .unwrap_or_else(|error| panic!("{line}: {error}"));
             commands += 1;

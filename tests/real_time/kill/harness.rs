@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::Nonce;
-use dropscale::control::worker::{self, ClusterSetup, Handle};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
 use dropscale::simulator::{ApiFault, Call, LastingFault, SharedWorld, SimulatedCloud, World};
+use dropscale::worker::{self, ClusterSetup, Handle};
 use tempfile::TempDir;
 
 use super::always::{self, Checks};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use dropscale::cluster::DropletId;
-use dropscale::control::scaling::{Change, Phase, Resize, Selection};
-use dropscale::control::worker::{AppState, Command};
+use dropscale::scaling::{Change, Phase, Resize, Selection};
+use dropscale::worker::{AppState, Command};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 

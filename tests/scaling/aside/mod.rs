@@ -13,12 +13,12 @@ use std::time::Duration;
 use dropscale::cloud::Clock;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Metric, Nonce};
-use dropscale::control::scaling::{Change, Operation, Outcome, Resize};
-use dropscale::control::worker::{
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::{Change, Operation, Outcome, Resize};
+use dropscale::simulator::{ApiFault, Call};
+use dropscale::worker::{
     ClusterSetup, Command, ConfirmedReplacement, EventKind, Handle, Setup, start,
 };
-use dropscale::hook::{Processes, SharedSettings};
-use dropscale::simulator::{ApiFault, Call};
 use dropscale::worker::{ClusterState, Controller};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,6 +26,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::bench::Bench;
 use super::faults::faults;
 use super::reboot::room::busy_cluster;
+use crate::driving;
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
 
@@ -75,10 +77,10 @@ impl Bench {
         start(self.cloud(caller), Arc::new(Processes), SharedSettings::none(), setup)
     }
 
-    fn controller_of(&self, caller: u32) -> Controller<dropscale::simulator::SimulatedCloud> {
+    fn controller_of(&self, caller: u32) -> Controller {
         let nonces = Arc::new(|| Nonce::new(fastrand::u64(..)));
         let (spec, policy) = (self.spec.clone(), self.policy.clone());
-        Controller::new(self.cloud(caller), spec, policy, &[], Duration::ZERO, nonces)
+        driving::controller(self.cloud(caller), spec, policy, nonces)
     }
 
     fn suspect(&self) -> DropletId {
@@ -149,7 +151,7 @@ async fn send(handle: &Handle, change: Change) {
 }
 
 fn state(handle: &Handle) -> ClusterState {
-    ClusterState::describing(handle.state.borrow().clusters[0].clone())
+    handle.state.borrow().clusters[0].clone()
 }
 
 fn started(handle: &Handle) -> Vec<&'static str> {

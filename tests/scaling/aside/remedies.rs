@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Nonce;
-use dropscale::control::scaling::{Change, Outcome, Selection};
-use dropscale::control::worker::{ClusterSetup, EventKind, Handle, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
+use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault, LastingFault, World};
+use dropscale::worker::{ClusterSetup, EventKind, Handle, Setup, start};
 use tokio::time::sleep;
 
 use super::{
     BY_ID, PERSON, SECOND, SERVICE, SUSPECT, WAYS, WHILE_CREATED, Way, assert_done, rush, send,
     state,
 };
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::Metric;
-use dropscale::control::scaling::Change;
-use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
+use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
+use dropscale::scaling::Change;
 use dropscale::simulator::SharedWorld;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WHILE_CHECKED, WHILE_CREATED, assert_done, rush,
 };
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::pairs;
 use crate::scaling::bench::Bench;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
-use dropscale::control::scaling::Change;
+use dropscale::scaling::Change;
 use dropscale::scaling::{Deployment, PlanOptions};
 use dropscale::simulator::{Flaw, LastingFault, World};
 use dropscale::worker::ReleaseError;
@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::{
     BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WAYS, WHILE_CHECKED, WHILE_CREATED, Way, rush, send,
 };
+use crate::driving::Drive;
 use crate::release::driver::{MINUTE, OLD};
 use crate::release::faults::watch;
 use crate::sample::{pairs, sample};
@@ -51,7 +52,7 @@ impl Bench {
         wanted: &Deployment,
     ) -> Result<(), ReleaseError> {
         let mut controller = self.controller_of(caller);
-        Box::pin(controller.release(wanted, &|_| {}, Arc::new(|_| {}), pending())).await.result
+        Box::pin(controller.deploy(wanted, &|_| {}, Arc::new(|_| {}), pending())).await.result
     }
 
     pub(super) async fn roll_back(&self) -> Result<(), ReleaseError> {
@@ -61,7 +62,7 @@ impl Bench {
     async fn plan_of_rollback(&self) -> String {
         let change = dropscale::scaling::Change::Deploy(self.request("--undo").await);
         let options = PlanOptions { own: None, force: true };
-        change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap().text
+        change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap().text.to_string()
     }
 
     fn is_canary_attached(&self) -> bool {

@@ -4,20 +4,19 @@ use std::sync::Arc;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
-use dropscale::control::scaling::{Change, Selection};
-use dropscale::control::worker::{
-    ClusterSetup, Command, ConfirmedReplacement, Handle, Setup, start,
-};
-use dropscale::hook::{Processes, SharedSettings};
-use dropscale::journal::{self, Author, JournalWriter};
+use dropscale::control::journal::{self, Author, JournalWriter};
+use dropscale::io::hook::{Processes, SharedSettings};
 use dropscale::scaling::Deployment;
+use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use dropscale::worker::ReleaseError;
+use dropscale::worker::{ClusterSetup, Command, ConfirmedReplacement, Handle, Setup, start};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use super::rollbacks::{NEW, calm};
 use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, assert_done, rush, send, state};
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
@@ -195,7 +194,7 @@ async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
 
     let mut controller = bench.controller_of(PERSON).with_journal(Some(Arc::clone(&writer)));
     let rollback = bench.request("--undo").await;
-    let end = Box::pin(controller.release(&rollback, &|_| {}, Arc::new(|_| {}), sleep(MINUTE)));
+    let end = Box::pin(controller.deploy(&rollback, &|_| {}, Arc::new(|_| {}), sleep(MINUTE)));
     assert_eq!(end.await.result, Err(ReleaseError::Stopped));
 
     let [kind, _, text] = only_end(&writer);

@@ -12,15 +12,15 @@ use std::time::Duration;
 use dropscale::cloud::Cloud;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
 use dropscale::cluster::{DropletId, Nonce};
-use dropscale::control::scaling as program;
+use dropscale::scaling::Operation;
 use dropscale::scaling::{Change, OperationState, Outcome, Phase, Reporter, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
-use dropscale::worker::Controller;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::bench::Bench;
 use super::faults::faults;
+use crate::driving::Operate;
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::{pairs, sample};
 
@@ -43,8 +43,8 @@ impl Bench {
         report: Reporter,
     ) -> OperationState {
         let (cloud, id) = (self.cloud(1), self.by_hand(name, |_, id| DropletId(id)));
-        let requested = program::Operation::requested(program::Change::Reboot(id, method));
-        Box::pin(self.scaler(&cloud).run_any(self.observer(&cloud), requested, report)).await
+        let requested = Operation::requested(Change::Reboot(id, method));
+        Box::pin(self.scaler(&cloud).operate(self.observer(&cloud), requested, report)).await
     }
 
     /// Reboots a clone, and lets something happen a second after a phase has started.

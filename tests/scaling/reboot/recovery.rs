@@ -1,6 +1,10 @@
 //! A reboot that is killed, fails, or meets autoscaling and earlier versions.
 
 use super::*;
+use crate::driving;
+use crate::driving::Drive;
+use crate::driving::Operate;
+use dropscale::scaling::Operation;
 
 const TAGS: [&str; 2] = ["dropscale-rebooting", "dropscale-rolling"];
 
@@ -68,7 +72,7 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
         let bench = impatient(settings);
         let (before, cloud, (report, started)) =
             (bench.droplets(), bench.cloud(1), watch_for(phase));
-        let requested = program::Operation::requested(program::Change::Reboot(
+        let requested = Operation::requested(Change::Reboot(
             bench.by_hand("web001", |_, id| DropletId(id)),
             PowerCycle,
         ));
@@ -78,7 +82,7 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
             scaler.stop();
         };
         let (operation, ()) =
-            tokio::join!(Box::pin(scaler.run_any(bench.observer(&cloud), requested, report)), stop);
+            tokio::join!(Box::pin(scaler.operate(bench.observer(&cloud), requested, report)), stop);
         assert_failed(&operation, "To put it back now, run `dropscale doctor --fix`");
         bench.serve_for(MINUTE * 5).await;
         assert_eq!(bench.droplets(), before, "{settings} {phase:?}");
@@ -101,8 +105,7 @@ async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill(
         let (before, cloud) =
             (bench.droplets(), Arc::new((*bench.cloud(4)).clone().as_second_release()));
         let (spec, policy) = (Arc::clone(&bench.spec), Arc::clone(&bench.policy));
-        let mut earlier =
-            Controller::new(cloud, spec, policy, &[], Duration::ZERO, Arc::new(|| Nonce::new(99)));
+        let mut earlier = driving::controller(cloud, spec, policy, Arc::new(|| Nonce::new(99)));
         bench.kill_reboot(phase).await;
         for _ in 0..30 {
             let evaluation = earlier.evaluate().await.unwrap();

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Metric;
-use dropscale::control::worker::ReleaseError;
 use dropscale::policy::ScalingAction;
+use dropscale::scaling::Origin;
 use dropscale::scaling::{Change, Outcome, Phase, RollingTask, Selection};
+use dropscale::worker::ReleaseError;
 use futures::FutureExt;
 use tokio::time::sleep;
 
 use super::series::reboot_all;
 use super::watch_for;
+use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::sample;
 use crate::scaling::bench::{Bench, automatic};
@@ -226,7 +228,8 @@ async fn a_scale_down_that_was_decided_before_the_series_is_refused() {
     let mut bench = busy_cluster(3, 10.0, "").await;
     bench.configure().targets = [(Metric::Cpu, 60.0)].into();
     let mut removal = automatic(Change::Down(Selection::Count(1)));
-    removal.decision = Some(bench.controller().evaluate().await.unwrap().decision);
+    let decision = bench.controller().evaluate().await.unwrap().decision;
+    removal.origin = Origin::Autoscaling { decision, why: None };
     hold_for(&bench, 300);
 
     let state = bench.controller().run(removal, Arc::new(|_| {}), std::future::pending()).await;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use dropscale::cloud::RebootMethod::Graceful;
 use dropscale::cluster::Metric;
-use dropscale::control::worker::{RebootSeries, ReleaseError};
 use dropscale::scaling::{Phase, Reporter};
+use dropscale::worker::{RebootSeries, ReleaseError};
 
 use super::{assert_failed, watch_for};
+use crate::driving::Drive;
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::sample;
 use crate::scaling::bench::Bench;

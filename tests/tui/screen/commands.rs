@@ -2,8 +2,8 @@
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Membership, Pause, Release, ReleaseState, TemporaryLimits, Version};
-use dropscale::control::scaling::Change;
-use dropscale::findings::{Finding, FindingKind};
+use dropscale::model::findings::{Finding, FindingKind};
+use dropscale::scaling::Change;
 use jiff::SignedDuration;
 
 use super::*;

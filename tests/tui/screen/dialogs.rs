@@ -3,10 +3,10 @@
 use crossterm::event::{KeyCode, KeyModifiers};
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletStatus;
-use dropscale::control::scaling::Change;
-use dropscale::control::worker::Command;
+use dropscale::scaling::Change;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
+use dropscale::worker::Command;
 
 use super::{Screen, clone, down_to, run, up_to};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample, Series};
-use dropscale::findings::findings;
+use dropscale::model::findings::findings;
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::Outcome;
 use dropscale::worker::{Event, EventKind};

@@ -1,10 +1,10 @@
 //! Keys, text fields and the mouse.
 
 use crossterm::event::{Event, KeyCode, KeyModifiers};
-use dropscale::control::worker::Command;
 use dropscale::tui::Options;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
+use dropscale::worker::Command;
 
 use super::{Screen, clone, two_clusters, up_to};
 

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use dropscale::cluster::Member;
-use dropscale::live::{Disk, Gauge, LiveBatch, LiveSample, LiveUpdate, ProgramUsage, Scan};
-use dropscale::logs::LogEnd;
-use dropscale::ssh::SshError;
+use dropscale::io::live::{Disk, Gauge, LiveBatch, LiveSample, LiveUpdate, ProgramUsage, Scan};
+use dropscale::io::logs::LogEnd;
+use dropscale::io::ssh::SshError;
 use dropscale::tui::LiveRequest;
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dropscale::logs::{LogBatch, LogLine, LogNotice, LogOrigin, Severity};
+use dropscale::io::logs::{LogBatch, LogLine, LogNotice, LogOrigin, Severity};
 use jiff::SignedDuration;
 
 use super::*;

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use dropscale::logs::{LogBatch, LogEnd, LogLine, LogNotice, LogOrigin, Severity};
-use dropscale::ssh::SshError;
+use dropscale::io::logs::{LogBatch, LogEnd, LogLine, LogNotice, LogOrigin, Severity};
+use dropscale::io::ssh::SshError;
 use dropscale::tui::LogRequest;
 
 use super::*;

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use crossterm::event::{
     Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind,
 };
+use dropscale::app::commands::parse_palette;
 use dropscale::cluster::{DropletId, Observation};
-use dropscale::control::scaling::{Change, Operation, Resize, Selection};
-use dropscale::control::worker::{AppState, Command, EventKind};
 use dropscale::policy::Refusal;
+use dropscale::scaling::{Change, Operation, Resize, Selection};
 use dropscale::tui::fixtures::{self, BASE, Fixture};
 use dropscale::tui::task::Task;
 use dropscale::tui::{App, Colors, Options, Theme};
+use dropscale::worker::{AppState, Command, EventKind};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
@@ -69,7 +70,7 @@ impl Screen {
     }
 
     pub fn of_published(state: AppState, options: Options, (width, height): (u16, u16)) -> Self {
-        let mut app = App::showing(Arc::new(state.clone()), options);
+        let mut app = App::open(Arc::new(state.clone()), options, parse_palette);
         // A test with a runtime has virtual time, which no stall affects.
         if tokio::runtime::Handle::try_current().is_err() {
             app.stop_time_at(std::time::Instant::now());
@@ -341,8 +342,11 @@ fn the_events_of_the_overview_leave_a_lasting_harm_to_the_headline() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.update(|state| {
         let text = "40% of the requests fail".to_owned();
-        let kind =
-            EventKind::Finding { level: dropscale::findings::Level::Warning, droplet: None, text };
+        let kind = EventKind::Finding {
+            level: dropscale::model::findings::Level::Warning,
+            droplet: None,
+            text,
+        };
         let event = dropscale::worker::Event { id: 99, at: fixtures::now(), kind, count: 1 };
         Arc::make_mut(&mut state.clusters[0].events).push(event);
     });

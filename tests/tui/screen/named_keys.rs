@@ -6,10 +6,10 @@ use dropscale::cluster::{
     DETACHED_TAG, DropletStatus, Health, Lock, Member, Membership, Metric, Nonce, PROTECT_TAG,
     Reading, TemporaryLimits,
 };
-use dropscale::control::worker::ConfirmedReplacement;
-use dropscale::findings::findings;
+use dropscale::model::findings::findings;
 use dropscale::policy::decide;
 use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::worker::ConfirmedReplacement;
 
 use super::headline::with_targets;
 use super::*;

@@ -7,11 +7,11 @@ use dropscale::cluster::{
     DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Presence, Release,
     ReleaseState, Sample, Series, Version,
 };
-use dropscale::control::scaling::{Change, Deployment};
-use dropscale::control::worker::{Command, Event, EventKind};
+use dropscale::scaling::{Change, Deployment};
 use dropscale::tui::Options;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
+use dropscale::worker::{Command, Event, EventKind};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Screen, clone, run};

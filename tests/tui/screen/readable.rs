@@ -1,6 +1,6 @@
 //! Colours and characters are readable without a setting, on black and on white.
 
-use dropscale::tui::OuterTerminal;
+use dropscale::io::multiplexer::OuterTerminal;
 use ratatui::style::{Modifier, Style};
 
 use super::*;

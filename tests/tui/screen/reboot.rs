@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crossterm::event::{Event, KeyCode};
+use crossterm::event::KeyCode;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
-use dropscale::control::scaling::Change;
+use dropscale::scaling::Change;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 
@@ -63,21 +63,4 @@ fn a_worker_needs_a_second_confirmation() {
     screen.expect("Interrupt its jobs?");
     screen.press(KeyCode::Tab);
     assert_eq!(screen.press(KeyCode::Enter), reboot(Graceful));
-}
-
-#[test]
-fn the_released_app_reports_a_reboot_instead_of_losing_it() {
-    use dropscale::tui::Task::Send;
-    use dropscale::worker::Command::{ReportConfiguration, Run};
-    let confirm = |key| {
-        let mut screen = screen(Fixture::new(3));
-        screen.keys(key);
-        screen.app.handle_event(&Event::Key(KeyCode::Char('y').into()))
-    };
-    assert!(
-        matches!(&confirm("u")[..], [Send(Run { operation, .. })] if operation.kind().key == "up")
-    );
-    assert!(
-        matches!(&confirm("b")[..], [Send(ReportConfiguration { problem, .. })] if problem.starts_with("Reboot is not"))
-    );
 }

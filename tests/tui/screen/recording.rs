@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Responses, Sample, Series};
-use dropscale::control::worker::{AppState, Event, EventKind, Witness};
-use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
+use dropscale::control::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
+use dropscale::worker::{AppState, Event, EventKind, Witness};
 
 use super::named_keys::{observe, take_out};
 use super::why::fail_requests;

@@ -6,11 +6,11 @@ use crossterm::event::KeyCode;
 use dropscale::cluster::{
     Image, Lock, Membership, Nonce, OperationTag, Release, ReleaseRecord, ReleaseState, Version,
 };
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::Command;
-use dropscale::findings::{Finding, FindingKind};
+use dropscale::model::findings::{Finding, FindingKind};
+use dropscale::scaling::{Change, Operation};
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
+use dropscale::worker::Command;
 
 use super::Screen;
 use super::named_keys::first_paragraph;
@@ -298,7 +298,7 @@ fn a_rejection_does_not_stand_beside_the_keys_for_a_clone() {
         seen.members[2].droplet.tags.extend(tags.map(str::to_owned));
         seen.members[2].attached = false;
         seen.load_balancer.as_mut().unwrap().members.retain(|id| *id != super::clone(2));
-        let findings = dropscale::findings::findings(seen, &cluster.spec, &cluster.policy);
+        let findings = dropscale::model::findings::findings(seen, &cluster.spec, &cluster.policy);
         cluster.findings = Arc::new(findings);
     });
     screen.resize(200, 60);

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::KeyCode;
-use dropscale::CommandOutputs;
+use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::cluster::Metric;
-use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{AppState, Command, Handle};
+use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::Flaw;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::{AppState, Command, Handle};
 use regex::Regex;
 use tokio::time::sleep;
 

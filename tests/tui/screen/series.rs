@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Reading};
-use dropscale::control::worker::{Command, ConfirmedReplacement};
 use dropscale::policy::decide;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
+use dropscale::worker::{Command, ConfirmedReplacement};
 
 use super::{Screen, clone};
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use crossterm::event::KeyCode;
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Nonce};
-use dropscale::control::worker::{
-    AppState, ClusterState, Command, ConfirmedReplacement, Event, EventKind, Handle,
-};
 use dropscale::scaling::{Change, Phase};
 use dropscale::simulator::Flaw;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use dropscale::worker::{
+    AppState, ClusterState, Command, ConfirmedReplacement, Event, EventKind, Handle,
+};
 use tokio::time::sleep;
 
 use super::Screen;

@@ -177,7 +177,7 @@ fn the_key_of_the_overview_returns_to_the_present() {
         let mut screen = Screen::new(Fixture::new(4));
         screen.keys(keys);
         let is_past = |screen: &Screen| {
-            let context = screen.app.context();
+            let context = screen.app.page_context();
             context.settings.cursor.is_some() || context.is_paused
         };
         assert!(is_past(&screen), "{keys:?}");

@@ -8,7 +8,7 @@ use dropscale::cluster::{
     DropletStatus, Metric, Observation, Reading, RecordedReason, Responses, Sample, ScalingRecord,
     Series,
 };
-use dropscale::findings::findings;
+use dropscale::model::findings::findings;
 use dropscale::policy::{Decision, Forecast, ForecastMode, decide};
 use dropscale::tui::fixtures::{self, Fixture};
 use jiff::SignedDuration;

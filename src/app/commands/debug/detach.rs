@@ -10,7 +10,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{Change, Operation, Plan, Shortage};
-use crate::control::worker::{ClusterController, Evaluation};
+use crate::control::worker::{Controller, Evaluation};
 use crate::model::cluster::{Member, Role};
 use crate::model::policy::Refusal;
 use crate::util::amount::plural;
@@ -111,7 +111,7 @@ async fn add_and_detach(
     addition: &Plan,
     member: &Member,
     evaluation: &Evaluation,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {

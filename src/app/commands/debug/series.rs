@@ -10,7 +10,7 @@ use crate::app::program::exit::Failure;
 use crate::app::program::session::Session;
 use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, after_addition};
-use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
+use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Member, Observation};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
@@ -58,7 +58,7 @@ impl Offer {
         batches: &[Vec<DropletId>],
         yes: bool,
         evaluation: &Evaluation,
-        controller: &mut ClusterController,
+        controller: &mut Controller,
         session: &Session,
         console: Console,
     ) -> Option<Self> {

@@ -8,7 +8,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{CountedDroplets, OperationState, Outcome};
-use crate::control::worker::{ClusterController, Evaluation};
+use crate::control::worker::{Controller, Evaluation};
 use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation};
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
@@ -93,10 +93,10 @@ fn describe_later_removals(
 /// Waits for the outcome of these clones, and evaluates the cluster again.
 pub async fn wait(
     clones: Vec<DropletId>,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
-) -> Result<(ClusterController, Evaluation), Failure> {
+) -> Result<(Controller, Evaluation), Failure> {
     let mut operator = Operator::new(controller, session, console)?;
     operator.finish_earlier_additions(clones).await?;
     let evaluation = tokio::select! {

@@ -13,7 +13,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
-use crate::control::worker::{Autoscaling, ClusterController, Evaluation};
+use crate::control::worker::{Autoscaling, Controller, Evaluation};
 use crate::model::policy::Refusal;
 
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
@@ -35,7 +35,7 @@ impl AutoRun {
     /// Runs the operation that is due, or plans it if nothing may be changed.
     async fn new(
         mut evaluation: Evaluation,
-        controller: ClusterController,
+        controller: Controller,
         session: &Session,
         console: Console,
     ) -> Result<Self, Failure> {

@@ -20,7 +20,7 @@ use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Origin, Outcome, Plan, PlanLine, PlanOptions,
     Selection, Wish, change_to_count, has_unfinished,
 };
-use crate::control::worker::{ClusterController, Evaluation};
+use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Observation, Role, format_duration, start_sentence};
 use crate::model::policy::{Assessment, Policy, Refusal, Warning};
@@ -250,7 +250,7 @@ async fn scale_to(
     wanted: usize,
     consent: Consent,
     mut evaluation: Evaluation,
-    mut controller: ClusterController,
+    mut controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -313,7 +313,7 @@ async fn scale_to(
 }
 
 /// Makes the controller read the metrics for the overload warning, even if the policy needs none.
-pub(crate) fn read_for_warnings(controller: &mut ClusterController) {
+pub(crate) fn read_for_warnings(controller: &mut Controller) {
     controller.show(&Assessment::METRICS, Duration::ZERO);
 }
 
@@ -341,7 +341,7 @@ async fn keep_count(
     wanted: usize,
     yes: bool,
     evaluation: &Evaluation,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -373,7 +373,7 @@ pub(crate) async fn scale(
     change: &Change,
     consent: Consent,
     evaluation: &Evaluation,
-    mut controller: ClusterController,
+    mut controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -482,7 +482,7 @@ pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
 pub async fn execute(
     plan: &Plan,
     evaluation: &Evaluation,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -496,7 +496,7 @@ async fn run_planned(
     plan: &Plan,
     awaited: Vec<DropletId>,
     evaluation: &Evaluation,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {

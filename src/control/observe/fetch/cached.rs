@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::job::{Fetched, Job, Span};
 use super::schedule::{before, decision_range, is_same_step};
 use super::unnamed_cache;
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::control::observe::resources::creation::CreationTime;
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
@@ -38,7 +38,7 @@ impl CacheOwner {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) struct CachedMetrics {
+pub struct CachedMetrics {
     /// `None` if there is nothing to check: the cache is empty, or the library's caller supplies it.
     pub owner: Option<CacheOwner>,
     /// The requests that the forecast needs, as far as they have been read.
@@ -109,7 +109,7 @@ pub(crate) struct CachedSeries {
     pub stolen_percent: Option<f64>,
 }
 
-impl ClusterObserver {
+impl Observer {
     pub(crate) fn with_cache(self, cache: CachedMetrics) -> Self {
         let mut observer = self.with_requests(Arc::unwrap_or_clone(cache.requests));
         if let Some(until) = cache.complete_until {

@@ -11,7 +11,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::Checked;
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::io::cloud::{DynCloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
 use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, elapsed};
@@ -208,7 +208,7 @@ impl OwnChecks {
     }
 }
 
-impl ClusterObserver {
+impl Observer {
     /// Lets refreshes go on without slow checks. Forks still wait for all of theirs, so an
     /// operation acts on current results.
     pub(crate) fn with_checks_beside_refresh(mut self) -> Self {

@@ -12,7 +12,7 @@ use crate::control::observe::fetch::job::{self, Fetched, Job, Span};
 use crate::control::observe::fetch::schedule::{self, HttpCoverage, before};
 use crate::control::observe::health::HealthChecks;
 use crate::control::observe::resources::creation;
-use crate::control::observe::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS};
+use crate::control::observe::{MetricSelection, Observer, PARALLEL_REQUESTS};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, Health, LoadSample, Metric, Observation, Problem, Reading, Responses,
@@ -27,7 +27,7 @@ struct FinishedJob {
     response: Result<Fetched, CloudError>,
 }
 
-impl ClusterObserver {
+impl Observer {
     /// Reads these metrics once, for the droplets of an observation.
     pub(crate) async fn measure_once(
         &self,

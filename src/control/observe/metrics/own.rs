@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future;
 use jiff::Timestamp;
 
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::control::observe::fetch::schedule;
 use crate::io::cloud::Window;
 use crate::io::sources::{self, SampleSource, SourceError, SourceValue};
@@ -86,7 +86,7 @@ fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
     result.as_ref().is_ok_and(|value| value.warning.is_none())
 }
 
-impl ClusterObserver {
+impl Observer {
     /// Returns an observer that also reads these custom metrics.
     pub(crate) fn with_custom_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let readers = origins.iter().map(|(metric, origin)| CustomMetricReader {

@@ -1,7 +1,7 @@
 //! Finds the sources that are unknown, because their answers are empty or have never made sense.
 
 use super::form::Defect;
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::control::observe::fetch::job::Span;
 use crate::control::observe::fetch::schedule::{FetchKey, HOUR};
 use crate::model::cluster::{Member, Metric, Observation, Problem, elapsed};
@@ -9,7 +9,7 @@ use crate::model::policy::{Policy, has_load_just_fallen};
 
 const RESPONSES: &str = "the load balancer (responses)";
 
-impl ClusterObserver {
+impl Observer {
     pub(super) fn unknown_sources(&self, observation: &Observation) -> Vec<Problem> {
         let silence =
             |metric| self.silence(&FetchKey::LoadBalancer(metric, Span::Recent), observation);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::timeout;
 
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::model::cluster::{Observation, elapsed};
 
 /// How long the count is used. The list of a large account takes many requests.
@@ -22,7 +22,7 @@ pub(crate) struct OtherDroplets {
     count: Option<usize>,
 }
 
-impl ClusterObserver {
+impl Observer {
     /// Adds the number of other droplets to an observation. If it stays unknown, the API still
     /// refuses a droplet too many.
     pub(crate) async fn count_other_droplets(&mut self, observation: &mut Observation) {

@@ -1,10 +1,10 @@
 //! Compares this machine's `clone.prepare` with what the base droplet says about it.
 //! `scaling::droplet::prepare` describes the tags.
 
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::model::cluster::{Observation, Problem, preparation_tag};
 
-impl ClusterObserver {
+impl Observer {
     /// Reports a problem if the base droplet has a preparation tag, but this machine has no
     /// `clone.prepare`. In the opposite case, adds the tag to the observation, so that plans
     /// include the preparation. Until a preparation has been measured, the tag has its timeout.

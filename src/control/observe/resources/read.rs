@@ -10,7 +10,7 @@ use super::assemble::{assemble, read_release};
 use super::creation;
 use super::resolve::{self, Resolved};
 use crate::control::observe::release::canary::{self, Unread};
-use crate::control::observe::{ClusterObserver, Counts, health};
+use crate::control::observe::{Counts, Observer, health};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Responses, Role, Stage,
@@ -51,7 +51,7 @@ impl From<CloudError> for ReadError {
     }
 }
 
-impl ClusterObserver {
+impl Observer {
     /// Reads droplets, tags and load balancer, without metrics.
     pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {

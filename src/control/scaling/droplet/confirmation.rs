@@ -125,7 +125,7 @@ impl<'a> Patience<'a> {
     /// Returns true if a later operation may take over the wait. A shortened `timing.health` rules
     /// that out, because only a running operation can enforce it.
     fn may_hand_over(&self) -> bool {
-        self.work.run.operation.origin != Origin::Program
+        self.work.run.operation.origin != Origin::Rehearsal
             && !self.timing.is_health_shortened()
             && !self.time_left().is_zero()
     }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::droplet::outside;
 use super::{OperationState, Phase};
-use crate::control::observe::{ClusterObserver, Counts};
+use crate::control::observe::{Counts, Observer};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
     Droplet, Member, Observation, Responses, Sample, Series, Timing, elapsed,
@@ -211,7 +211,7 @@ impl ResponseWatch {
 
     pub async fn read(
         &mut self,
-        observer: &ClusterObserver,
+        observer: &Observer,
         observation: &Observation,
         timing: &Timing,
     ) -> Reading {

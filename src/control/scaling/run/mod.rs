@@ -34,7 +34,7 @@ use super::result::{DropletResult, OperationError};
 use super::{
     CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
 };
-use crate::control::observe::{ClusterObserver, UnwrittenTags};
+use crate::control::observe::{Observer, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
@@ -83,7 +83,7 @@ pub struct FailedWork {
 }
 
 pub struct Reader {
-    pub observer: ClusterObserver,
+    pub observer: Observer,
     pub last: Option<LastRead>,
 }
 

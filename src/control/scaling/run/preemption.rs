@@ -178,7 +178,7 @@ impl Run {
 
         if is_of_release {
             // The steps of a rollback are never preempted.
-            if observation.is_trying_version() && self.operation.origin != Origin::Program {
+            if observation.is_trying_version() && self.operation.origin != Origin::Rehearsal {
                 self.give_turn(Urgency::Rollback, base_tags)?;
                 let _ = self.preemption.needed_urgency.set(Urgency::Rollback);
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
-use crate::control::observe::{ClusterObserver, ReadError};
+use crate::control::observe::{Observer, ReadError};
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{Change, CloneProgress, Phase};
 use crate::io::cloud::{CloudError, DynCloud};
@@ -308,7 +308,7 @@ impl DropletWork<'_> {
     }
 
     /// Reads the cluster once, with as much detail as the operation needs.
-    async fn observe(&self, observer: &mut ClusterObserver) -> Result<Observation, ReadError> {
+    async fn observe(&self, observer: &mut Observer) -> Result<Observation, ReadError> {
         let is_planning = lock(&self.run.state).droplet().is_none();
         Ok(match self.run.options.reads {
             Reads::Release if is_planning => observer.read_for_release().await?,

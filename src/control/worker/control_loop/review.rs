@@ -21,10 +21,10 @@ use crate::model::release::{SnapshotRetention, SnapshotUses};
 const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
 
 /// The review of each cluster, by the cluster's name.
-pub(crate) type Reviews = Arc<BTreeMap<String, Review>>;
+pub type Reviews = Arc<BTreeMap<String, Review>>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Review {
+pub struct Review {
     pub certificates: Vec<Notice>,
     pub has_sticky_sessions: bool,
     /// The retention and what uses each snapshot. Only read if `release.keep_snapshots` is set.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::spawn_blocking;
 
 use crate::control::observe::CachedMetrics;
-use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::Controller;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::ForecastMode;
 
@@ -20,7 +20,7 @@ pub(crate) trait CacheStore: Send + Sync {
 
 pub(crate) type SharedCache = Arc<dyn CacheStore>;
 
-impl ClusterController {
+impl Controller {
     /// Loads the cached traffic for the forecast, and saves what the controller reads from now on.
     /// The other cached metrics are not loaded, because they cover less time than the charts.
     pub(super) fn with_shared_cache(self, store: SharedCache) -> Self {

@@ -12,7 +12,6 @@ use super::cluster_task::queue::Lane;
 use super::event::{Event, Topic};
 use super::outage::Retry;
 use super::start_time::Workload;
-use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
 use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
@@ -102,9 +101,8 @@ pub struct ClusterState {
     pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
-    /// A confirmed operation that waits until an unfinished one is completed. A reboot waits there,
-    /// too, but is not shown.
-    pub queued: Option<released::Operation>,
+    /// A confirmed operation that waits until an unfinished one is completed.
+    pub queued: Option<Operation>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
     /// The events, oldest first.
@@ -176,7 +174,7 @@ impl ClusterState {
     }
 
     pub(super) fn set_queued(&mut self, operation: Option<Operation>) {
-        self.queued = operation.and_then(released::Operation::describing);
+        self.queued = operation;
     }
 
     /// Returns the confirmed addition or removal that has not started.
@@ -185,8 +183,7 @@ impl ClusterState {
         {
             return Some(resize.change.clone());
         }
-        // The state of a program that uses the library has no queue.
-        let change = Change::from(self.queued.as_ref()?.change.clone());
+        let change = self.queued.as_ref()?.change.clone();
         matches!(change, Change::Up(_) | Change::Down(_)).then_some(change)
     }
 
@@ -196,7 +193,7 @@ impl ClusterState {
             return release.awaited_snapshot();
         }
         match &self.queued.as_ref()?.change {
-            released::Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
             _ => None,
         }
     }
@@ -208,7 +205,7 @@ impl ClusterState {
 
     /// Plans a change that a person may request now. Data from before the end of our last operation
     /// may still show its lock.
-    pub(crate) fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
+    pub fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         let Situation { observation, spec, policy } = self.situation()?;
         let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own: own_nonce, force: true };

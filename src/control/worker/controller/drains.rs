@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
-use super::ClusterController;
+use super::Controller;
 use crate::control::next::clones_to_drain;
 use crate::control::scaling::{DrainAnswer, ask_if_idle};
 use crate::model::cluster::{Droplet, DropletId, Member, Observation};
@@ -71,7 +71,7 @@ impl Drains {
     }
 }
 
-impl ClusterController {
+impl Controller {
     /// Starts the command for each finishing clone, unless it still runs for that one.
     pub(crate) fn start_drains(&mut self, observation: &Observation) {
         let clones = clones_to_drain(observation, &self.spec);

@@ -16,7 +16,7 @@ use crate::model::policy::{
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
-pub(crate) struct Evaluation {
+pub struct Evaluation {
     pub observation: Arc<Observation>,
     pub diagnosis: Arc<LoadDiagnosis>,
     pub assessment: Arc<Assessment>,
@@ -96,7 +96,7 @@ impl Evaluation {
         }
     }
 
-    pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
+    pub fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
@@ -137,7 +137,7 @@ impl Evaluation {
     }
 
     /// Returns the goal of autoscaling after this evaluation.
-    pub(crate) fn goal(&self) -> Goal {
+    pub fn goal(&self) -> Goal {
         Goal::Autoscale(Arc::clone(&self.decision), self.explanation())
     }
 }

@@ -28,7 +28,7 @@ use self::presence::{Autoscaling, announce};
 use self::runner::OperationRunner;
 use self::upgrade::{Upgrade, adopt_former_clones};
 use crate::control::journal::{Journal, JournalWriter};
-use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
+use crate::control::observe::{CachedMetrics, MetricSelection, Observer, Samples};
 use crate::control::scaling::{
     Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
@@ -46,12 +46,12 @@ const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
 type SaveCache = Arc<dyn Fn(CachedMetrics) + Send + Sync>;
 
-pub(crate) struct ClusterController {
+pub struct Controller {
     pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub(super) policy: Arc<Policy>,
     pub(super) cloud: Arc<dyn DynCloud>,
-    pub(super) observer: ClusterObserver,
+    pub(super) observer: Observer,
     drains: Drains,
     /// What the fast path has measured, for the next evaluation.
     pub(super) live: Option<LiveLoad>,
@@ -71,7 +71,7 @@ pub(crate) struct ClusterController {
     must_upgrade: bool,
 }
 
-impl ClusterController {
+impl Controller {
     /// Creates a controller whose history of metrics covers `range`.
     pub fn new(
         cloud: Arc<dyn DynCloud>,
@@ -91,7 +91,7 @@ impl ClusterController {
             has_forecast: policy.forecast != ForecastMode::Off,
         };
         let observer =
-            ClusterObserver::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
+            Observer::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
                 .with_custom_metrics(&policy.own_metrics)
                 .with_release_policy(&policy.release)
                 .with_targets(!policy.targets.is_empty());
@@ -134,7 +134,7 @@ impl ClusterController {
     /// Starts with the metrics of an earlier command, and gives the current ones to `save` after
     /// each evaluation.
     #[must_use]
-    pub(crate) fn with_cache(self, cache: CachedMetrics, save: SaveCache) -> Self {
+    pub fn with_cache(self, cache: CachedMetrics, save: SaveCache) -> Self {
         Self { observer: self.observer.with_cache(cache), save_cache: Some(save), ..self }
     }
 
@@ -457,7 +457,7 @@ impl ClusterController {
     }
 
     /// Returns a runner for an operation, so that this controller can keep refreshing.
-    pub(crate) fn runner(&self) -> OperationRunner {
+    pub fn runner(&self) -> OperationRunner {
         OperationRunner {
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
@@ -490,11 +490,7 @@ impl ClusterController {
     }
 
     /// Tells other machines that this one scales the cluster, and deletes expired tags.
-    pub(crate) async fn start_round(
-        &mut self,
-        observation: &Observation,
-        autoscaling: Autoscaling,
-    ) {
+    pub async fn start_round(&mut self, observation: &Observation, autoscaling: Autoscaling) {
         if self.policy.mode == ScalingMode::Advise {
             return;
         }

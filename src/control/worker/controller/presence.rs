@@ -14,7 +14,7 @@ const RUN_PRECISION: Duration = Duration::from_secs(60);
 
 /// What a machine announces about its autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Autoscaling {
+pub enum Autoscaling {
     On,
     /// Autoscaling decides once and exits, but a timer may run it again.
     Once,

@@ -6,9 +6,9 @@ use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::control::journal::Journal;
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::Observer;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Outcome, Reporter, Steering,
+    Nonces, Operation, OperationEnd, OperationKind, Outcome, Reporter, Scaler, Steering,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};
@@ -40,7 +40,7 @@ pub struct OperationRunner {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub nonces: Nonces,
-    pub observer: ClusterObserver,
+    pub observer: Observer,
     pub journal: Journal,
 }
 
@@ -88,7 +88,7 @@ impl OperationRunner {
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
     /// and any controller can finish it.
-    pub(crate) fn run(
+    pub fn run(
         self,
         operation: Operation,
         steering: Steering,
@@ -99,7 +99,7 @@ impl OperationRunner {
             let recent = RecentRequests::default();
             let cloud = self.cloud.with_log(&recent);
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
-            let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
+            let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces)
                 .with_steering(steering)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);

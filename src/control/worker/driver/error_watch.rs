@@ -2,7 +2,7 @@
 
 use tokio::time::{Instant, sleep};
 
-use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::Controller;
 use crate::model::cluster::{Observation, ReleaseFailure};
 use crate::model::release::{Aftermath, RejectingErrors, find_rise};
 
@@ -12,7 +12,7 @@ const COMPARED_STEPS: u32 = 60;
 /// A whole sample has arrived this many steps after any moment, or never will.
 const AFTERMATH_STEPS: u32 = 3;
 
-impl ClusterController {
+impl Controller {
     /// Resolves when server errors have clearly risen, which may be never.
     pub(crate) async fn wait_for_errors(&self, observation: &Observation) -> ReleaseFailure {
         let started_at = self.cloud.clock().now();

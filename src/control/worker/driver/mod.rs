@@ -29,7 +29,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::controller::ClusterController;
+use super::controller::Controller;
 use super::controller::runner::Cancellation;
 use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
@@ -55,11 +55,11 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Receives what the driver does and waits for.
-pub(crate) type MessageSink<'a> = &'a (dyn Fn(&str) + Sync);
+pub type MessageSink<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// Why a goal was not reached.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum DriverError {
+pub enum DriverError {
     /// Waiting would not help.
     Blocked(Box<BlockReason>),
     /// There was no progress for too long, for this reason.
@@ -84,8 +84,8 @@ impl From<Refusal> for DriverError {
 }
 
 /// Pursues goals on one cluster, one after another.
-pub(crate) struct Driver<'a> {
-    pub(super) controller: &'a mut ClusterController,
+pub struct Driver<'a> {
+    pub(super) controller: &'a mut Controller,
     pub(super) say: MessageSink<'a>,
     report: Reporter,
     stop: CancellationToken,
@@ -137,7 +137,7 @@ struct NewestRelease {
 
 impl<'a> Driver<'a> {
     pub fn new(
-        controller: &'a mut ClusterController,
+        controller: &'a mut Controller,
         say: MessageSink<'a>,
         report: Reporter,
         stop: CancellationToken,
@@ -641,7 +641,7 @@ fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), Driver
 }
 
 /// Runs `work` to its end, with a token that is cancelled when `stop` resolves.
-pub(crate) async fn cancelled_by<W: Future>(
+pub async fn cancelled_by<W: Future>(
     stop: impl Future<Output = ()>,
     work: impl FnOnce(CancellationToken) -> W,
 ) -> W::Output {

@@ -9,7 +9,7 @@ use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Goal};
 use crate::control::observe::read_snapshot_uses;
 use crate::control::scaling::{ConfirmedRelease, Outcome, Reporter};
-use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::Controller;
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::Refusal;
@@ -59,7 +59,7 @@ pub struct ReleaseEnd {
     pub observation: Option<Observation>,
 }
 
-impl ClusterController {
+impl Controller {
     /// Chooses the snapshots that a release may delete. If the account cannot be read, none.
     pub async fn plan_deletions(
         &mut self,
@@ -134,7 +134,7 @@ impl Driver<'_> {
     /// Updates the stored observation as if the release had started, because even an interrupted
     /// start may have taken effect.
     fn assume_started(&mut self, deployment: &Deployment) {
-        let ClusterController { spec, policy, .. } = &*self.controller;
+        let Controller { spec, policy, .. } = &*self.controller;
         if let Some(seen) = &self.observation
             && let Ok(ReleaseStart::Write(after)) =
                 deployment.check(seen, spec, &policy.in_force(seen))
@@ -156,7 +156,7 @@ impl Driver<'_> {
             ..observation.clone()
         };
 
-        let ClusterController { spec, policy, .. } = &*self.controller;
+        let Controller { spec, policy, .. } = &*self.controller;
         let rollout = Rollout::running(observation, spec, policy);
         let is_load_similar = rollout.is_none_or(|rollout| rollout.is_load_similar());
 

@@ -21,7 +21,7 @@ use crate::model::cluster::tags::fields::parse_unix_seconds;
 use crate::model::cluster::{DropletId, Image, Observation, Tag, TagValue};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SnapshotProof {
+pub struct SnapshotProof {
     pub base: DropletId,
     pub image: u64,
     /// The checksum of the snapshot's name. A renamed snapshot is still wanted, so its proof ends.

@@ -20,7 +20,7 @@ pub(crate) const NAME_WIDTH: usize = 24;
 
 /// What a decision changes and why, in words and for its scaling record.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Explanation {
+pub struct Explanation {
     /// The serving droplets before and after. They are equal if they would not show the change.
     pub counts: [usize; 2],
     pub cause: String,

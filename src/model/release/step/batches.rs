@@ -25,11 +25,7 @@ impl BatchSize {
 }
 
 /// Returns how many of this many clones each step of a release replaces, beginning with the canary.
-pub fn release_batches(clones: usize) -> Vec<usize> {
-    batches_within(clones, usize::MAX)
-}
-
-/// Like [`release_batches`], with at most `room` additional droplets at a time.
+/// There are at most `room` additional droplets at a time.
 pub(crate) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
     let mut batches = vec![1];
     let mut replaced = 1;

@@ -9,15 +9,18 @@ use std::time::Duration;
 use dropscale::cloud::Clock;
 use dropscale::cluster::{ClusterSpec, DropletId, Nonce};
 use dropscale::policy::Policy;
+use dropscale::scaling::Origin;
 use dropscale::scaling::{Change, Nonces, Operation, Selection};
 use dropscale::simulator::SimulatedCloud;
-use dropscale::worker::{ClusterSetup, Command, Controller, Handle, Setup, start};
+use dropscale::worker::{ClusterSetup, Command, Controller, Handle, Setup};
 use fastrand::Rng;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::sleep;
 
 use super::plan::{Actor, ActorKind};
 use super::{RandomRun, lock};
+use crate::driving;
+use crate::driving::Drive;
 
 /// Callers from this number on are not dropscale.
 pub const OLD: u32 = 1_000_000;
@@ -137,14 +140,14 @@ impl Living {
         Arc::new(move || Nonce::new((caller << 32) | count.fetch_add(1, Ordering::Relaxed)))
     }
 
-    pub(super) fn controller(&self, nonces: Nonces) -> Controller<SimulatedCloud> {
-        Controller::new(self.cloud(), self.spec(), self.policy(), &[], Duration::ZERO, nonces)
+    pub(super) fn controller(&self, nonces: Nonces) -> Controller {
+        driving::controller(self.cloud(), self.spec(), self.policy(), nonces)
     }
 
     async fn terminal(&mut self) {
         let cluster = ClusterSetup { spec: self.spec(), policy: self.policy(), auto: true };
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
-        let handle = start(self.cloud(), setup);
+        let handle = driving::start(self.cloud(), setup);
         loop {
             sleep(self.actor.every * self.rng.u32(1..8)).await;
             if self.is_over() {
@@ -202,7 +205,7 @@ impl Living {
             range: Duration::ZERO,
             ..Setup::new(vec![cluster], self.nonces())
         };
-        let _worker = start(self.cloud(), setup);
+        let _worker = driving::start(self.cloud(), setup);
         pending::<()>().await;
     }
 
@@ -219,15 +222,7 @@ impl Living {
         loop {
             let cloud = Arc::new((*self.cloud()).clone().as_second_release());
             let (spec, policy) = (self.spec(), self.policy());
-            auto(&mut Controller::new(
-                cloud,
-                spec,
-                policy,
-                &[],
-                Duration::ZERO,
-                Arc::clone(&nonces),
-            ))
-            .await;
+            auto(&mut driving::controller(cloud, spec, policy, Arc::clone(&nonces))).await;
             sleep(self.actor.every).await;
         }
     }
@@ -244,8 +239,13 @@ impl Living {
             };
             let is_automatic = self.rng.u8(0..3) == 0;
             let evaluation = if is_automatic { controller.evaluate().await.ok() } else { None };
-            let decision = evaluation.map(|evaluation| evaluation.decision);
-            controller.run(Operation { change, decision }, Arc::new(|_| {}), pending()).await;
+            let origin = match evaluation {
+                Some(evaluation) => {
+                    Origin::Autoscaling { decision: evaluation.decision, why: None }
+                }
+                None => Origin::Person,
+            };
+            controller.run(Operation { change, origin }, Arc::new(|_| {}), pending()).await;
             sleep(self.actor.every * self.rng.u32(1..6)).await;
         }
     }
@@ -256,7 +256,7 @@ fn run(change: Change) -> Command {
 }
 
 /// Runs `auto` once. Like the command, `act` starts a round and gives the decision to the driver.
-async fn auto(controller: &mut Controller<SimulatedCloud>) {
+async fn auto(controller: &mut Controller) {
     if let Ok(evaluation) = controller.evaluate().await {
         controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
     }

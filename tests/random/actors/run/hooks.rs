@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::hook::{
+use dropscale::io::hook::{
     CloneHooks, ClusterSettings, HookCommand, Hooks, Preparation, SharedSettings,
 };
 use dropscale::simulator::{FirstMinute, SharedWorld, SshServers};

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::controllers::Living;
 use super::{RandomRun, lock};
+use crate::driving::Drive;
 
 /// Each command has a caller of its own, from this number on.
 const FIRST_CALLER: u32 = 880_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dropscale::cluster::PROTECT_TAG;
 use dropscale::config::parse_str;
-use dropscale::findings::{Finding, FindingKind, findings};
+use dropscale::model::findings::{Finding, FindingKind, findings};
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::{Event, KeyCode};
-use dropscale::cloud::Cloud;
 use dropscale::cluster::Nonce;
-use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
 use dropscale::tui::task::Task;
 use dropscale::tui::{App, Options, fixtures};
+use dropscale::worker::{ClusterSetup, Command, EventKind, Handle, Setup};
 use fastrand::Rng;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
@@ -20,6 +19,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::controllers::Living;
 use super::lock;
 use super::plan::{Actor, ActorKind, Plan};
+use crate::driving;
+use dropscale::app::commands::parse_palette;
 
 /// The keys, as often as they are meant to be pressed. `!` stands for Escape.
 const KEYS: &str = "uuuudddddayyyyyy!!jw3";
@@ -131,11 +132,10 @@ impl Living {
         let cloud = self.cloud();
         let cluster = ClusterSetup { spec: self.spec(), policy: self.policy(), auto: false };
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
-        let control_loop =
-            start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
+        let control_loop = driving::start(Arc::clone(&cloud), setup);
 
         let options = Options { clock: Arc::new(self.clock()), ..fixtures::options() };
-        let app = App::showing(Arc::clone(&control_loop.state.borrow()), options);
+        let app = App::open(Arc::clone(&control_loop.state.borrow()), options, parse_palette);
         let Ok(terminal) = Terminal::new(TestBackend::new(WIDTH, HEIGHT));
         Interface { app, terminal, control_loop, named: Default::default() }
     }

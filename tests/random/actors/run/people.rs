@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Cloud, NewDroplet};
 use dropscale::cluster::{DropletId, PROTECT_TAG};
-use dropscale::observe::{MetricSelection, Observer};
+use dropscale::observe::MetricSelection;
 use dropscale::scaling::{Change, Operation, Selection, adopt};
 use dropscale::simulator::{Droplet, World};
 use fastrand::Rng;
@@ -15,6 +15,8 @@ use tokio::time::sleep;
 
 use super::controllers::ADOPTER;
 use super::{RandomRun, Tally, lock};
+use crate::driving;
+use crate::driving::Drive;
 
 impl RandomRun {
     /// Makes manual changes from time to time, until the faults end.
@@ -212,10 +214,11 @@ impl RandomRun {
     async fn try_to_adopt(&self, id: DropletId) -> Option<()> {
         let (cloud, spec) =
             (self.life(self.plan.next, ADOPTER).cloud(), Arc::new(self.plan.spec.clone()));
-        let seen = Observer::new(Arc::clone(&cloud), Arc::clone(&spec), MetricSelection::default())
-            .read()
-            .await
-            .ok()?;
+        let seen =
+            driving::observer(Arc::clone(&cloud), Arc::clone(&spec), MetricSelection::default())
+                .read()
+                .await
+                .ok()?;
         seen.require_base(&spec)
             .and(seen.require_known_tags())
             .ok()

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::ClusterSpec;
-use dropscale::hook::{HookCall, HookError, Hooks};
+use dropscale::io::hook::{HookCall, HookError, Hooks};
 use dropscale::simulator::{Call, Droplet, SharedWorld, SshServers, World};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};

@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Role};
-use dropscale::control::scaling as program;
-use dropscale::control::worker::RebootSeries;
-use dropscale::observe::{MetricSelection, Observer};
+use dropscale::observe::MetricSelection;
+use dropscale::scaling::{Change, Operation};
 use dropscale::scaling::{Phase, Reporter, Scaler};
+use dropscale::worker::RebootSeries;
 use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::controllers::Living;
 use super::{RandomRun, lock};
+use crate::driving;
+use crate::driving::Drive;
+use crate::driving::Operate;
 
 /// Each reboot has a caller of its own, from this number on.
 const FIRST_CALLER: u32 = 800_000;
@@ -171,11 +174,11 @@ impl Living {
             if self.rng.bool() { RebootMethod::Graceful } else { RebootMethod::PowerCycle };
         lock(&self.run.checker).asks_for_reboot(&self.run.clock, self.caller, id, method);
         let cloud = self.cloud();
-        let observer = Observer::new(Arc::clone(&cloud), self.spec(), MetricSelection::default());
+        let observer =
+            driving::observer(Arc::clone(&cloud), self.spec(), MetricSelection::default());
         let scaler = Scaler::new(cloud, self.spec(), self.policy(), self.nonces());
-        let requested =
-            program::Operation::requested(program::Change::Reboot(DropletId(id), method));
-        let operation = scaler.run_any(observer, requested, Arc::new(|_| {})).await;
+        let requested = Operation::requested(Change::Reboot(DropletId(id), method));
+        let operation = scaler.operate(observer, requested, Arc::new(|_| {})).await;
         lock(&self.run.checker).note(&self.run.clock, operation.outcome.unwrap().text());
     }
 }

@@ -7,19 +7,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
+use dropscale::app::commands::{Cli, CliCommand};
 use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
-use dropscale::commands::{Cli, CliCommand};
-use dropscale::findings::{FindingKind, ReleaseFinding, findings};
+use dropscale::model::findings::{FindingKind, ReleaseFinding, findings};
+use dropscale::model::release::{Blockage, NamedRollback, NextStep, ReleaseProgress};
 use dropscale::observe::find_image;
 use dropscale::policy::{NotReleased, Refusal};
-use dropscale::release::{Blockage, NamedRollback, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
-use dropscale::simulator::{Flaw, SimulatedCloud, World};
+use dropscale::simulator::{Flaw, World};
+use dropscale::worker::cancelled_by;
 use dropscale::worker::{Controller, ReleaseError};
 use tokio::time::{sleep, timeout};
 
 use super::controllers::Living;
 use super::{RandomRun, lock};
+use crate::driving::Drive;
 
 /// The caller who follows the advice.
 pub const HELPER: u32 = 950_000;
@@ -35,7 +37,7 @@ const MAX_RETRIES: usize = 8;
 pub const SIZES: [(&str, u32); 4] =
     [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
 
-type Machine = Controller<SimulatedCloud>;
+type Machine = Controller;
 
 impl RandomRun {
     /// Releases a version, so that there is one to undo.
@@ -296,7 +298,7 @@ impl Living {
         run(machine, change).await;
     }
 
-    /// The library's command line lacks `rollback`, so the options are read as those of `deploy`.
+    /// Reads the options of `rollback --from` as those of `deploy`.
     async fn roll_back_from(
         &mut self,
         arguments: &str,
@@ -315,7 +317,7 @@ impl Living {
 
     async fn deploy(
         &mut self,
-        args: &dropscale::commands::DeployArgs,
+        args: &dropscale::app::commands::DeployArgs,
         seen: &Observation,
         machine: &mut Machine,
     ) -> Option<()> {
@@ -351,7 +353,7 @@ impl Living {
     async fn release(
         &mut self,
         deployment: Deployment,
-        args: &dropscale::commands::DeployArgs,
+        args: &dropscale::app::commands::DeployArgs,
         planned_on: &Observation,
         machine: &mut Machine,
     ) {
@@ -372,16 +374,12 @@ impl Living {
             lock(&checker).stops(&clock, caller);
         };
         let say = |text: &str| lock(&checker).note(&clock, text);
-        let confirm =
-            |named| lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
-        let end = Box::pin(machine.release_and_delete_snapshots(
-            &deployment,
-            planned_on,
-            confirm,
-            &say,
-            signal,
-        ))
-        .await;
+        let confirmed = machine.plan_deletions(&deployment, planned_on).await;
+        let named = confirmed.approved_snapshots.iter().map(|proof| proof.image).collect();
+        lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
+        let release =
+            cancelled_by(signal, |stop| machine.release(&confirmed, &say, Arc::new(|_| {}), stop));
+        let end = Box::pin(release).await;
         say(&format!("{:?}", end.result));
         if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
             self.raise_limit(refusal, false);

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::control::worker::Replacement;
+use dropscale::worker::Replacement;
 use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::controllers::Living;
 use super::{RandomRun, lock};
+use crate::driving::Drive;
 
 /// Each command has a caller of its own, from this number on.
 const FIRST_CALLER: u32 = 870_000;

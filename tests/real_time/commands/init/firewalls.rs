@@ -1,6 +1,6 @@
 //! `init`, `up` and `doctor` with a cloud firewall that only protects the base droplet.
 
-use dropscale::doctor::SCOPES;
+use dropscale::control::doctor::SCOPES;
 
 use super::{Home, PLAIN, account};
 use crate::simulated_api::Api;

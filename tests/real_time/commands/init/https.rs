@@ -234,8 +234,10 @@ fn a_missing_scope_costs_nothing() {
         ("certificate:read", 4, "scope certificate:create or domain:read or domain:update"),
         ("certificate:read certificate:create", 1, "example.org is not managed by DigitalOcean"),
     ] {
-        let scopes =
-            format!("{} image:create load_balancer:create {more}", dropscale::doctor::SCOPES);
+        let scopes = format!(
+            "{} image:create load_balancer:create {more}",
+            dropscale::control::doctor::SCOPES
+        );
         let api = account(&format!(
             "{PLAIN}\naccount.scopes = {:?}",
             scopes.split_whitespace().collect::<Vec<_>>()

@@ -178,7 +178,7 @@ fn a_droplet_is_only_powered_off_with_its_own_flag() {
 
 #[test]
 fn a_token_without_the_scopes_for_a_step_is_refused_before_anything_changes() {
-    let basic = dropscale::doctor::SCOPES.split_whitespace();
+    let basic = dropscale::control::doctor::SCOPES.split_whitespace();
     let with = |more: &'static str| basic.clone().chain([more]).collect::<Vec<_>>();
     for (scopes, missing) in [
         (with("image:create"), "load_balancer:create"),
@@ -234,7 +234,7 @@ fn a_terminal_can_overrule_the_test_of_a_scope() {
 
 #[test]
 fn a_denied_snapshot_does_not_blame_a_scope_that_the_token_has() {
-    let mut scopes: Vec<&str> = dropscale::doctor::SCOPES.split_whitespace().collect();
+    let mut scopes: Vec<&str> = dropscale::control::doctor::SCOPES.split_whitespace().collect();
     scopes.retain(|scope| *scope != "droplet:update");
     scopes.extend(["image:create", "load_balancer:create"]);
     let api = account(&format!("{PLAIN}\naccount.scopes = {scopes:?}"));

@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use std::{process, thread};
 
+use dropscale::app::commands::parse_palette;
 use dropscale::cloud::Clock;
 use dropscale::tui::fixtures::{self, Fixture};
-use dropscale::tui::{self, Options, Theme};
+use dropscale::tui::{self, Options, TerminalSettings, Theme};
 use dropscale::worker::{AppState, Command};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -22,7 +23,8 @@ const ROLE: &str = "DROPSCALE_TEST_ROLE";
 const JOURNAL: &str = "DROPSCALE_TEST_JOURNAL";
 
 /// What the journal contains after `u` was confirmed.
-pub const UP: &str = "Run { cluster: 0, operation: Operation { change: Up(1), decision: None } }";
+pub const UP: &str =
+    "Resize { cluster: 0, resize: Some(Resize { count: 5, change: Up(1), keep: None }) }";
 
 /// Turns the mouse on.
 pub const MOUSE: &str = "DROPSCALE_TEST_MOUSE";
@@ -119,8 +121,11 @@ fn play() {
         clock: Arc::new(clock),
         ..Options::detect(Theme::default(), None, false, |name| std::env::var(name).ok())
     };
-    let code = match tui::run(state, commands, watch::channel(options).1) {
-        Ok(exit) => exit.code(),
+    let (_, reviews) = watch::channel(Arc::default());
+    let (_, config) = watch::channel(None);
+    let settings = TerminalSettings { options: watch::channel(options).1, appearance: None };
+    let code = match tui::show(state, reviews, config, commands, settings, None, parse_palette) {
+        Ok(closed) => closed.exit.code(),
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "dropscale: {error}");
             1
@@ -170,7 +175,7 @@ fn state(role: Role, tick: u32) -> AppState {
     let droplets = if role == Role::Many { 60 } else { 4 };
     let fixture = Fixture::new(droplets).manual().load(load);
     let fixture = if role == Role::Failing && tick > 0 { fixture.api_down() } else { fixture };
-    let mut state = AppState::describing(fixture.build());
+    let mut state = fixture.build();
     state.generation = u64::from(tick);
     state
 }

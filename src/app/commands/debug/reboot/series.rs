@@ -16,7 +16,7 @@ use crate::app::program::screen::{Board, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan, ServerErrors};
-use crate::control::worker::{ClusterController, Damage, Driver, Evaluation, RebootSeries};
+use crate::control::worker::{Controller, Damage, Driver, Evaluation, RebootSeries};
 use crate::model::cluster::{Member, Observation, Role, short_list, start_sentence};
 use crate::util::amount::plural;
 use crate::util::message::Message;
@@ -25,7 +25,7 @@ use crate::util::text::capitalize;
 pub async fn run(
     args: &RebootArgs,
     evaluation: &Evaluation,
-    mut controller: ClusterController,
+    mut controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {

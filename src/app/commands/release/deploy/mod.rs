@@ -23,7 +23,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::control::observe::{find_image, has_sticky_sessions};
 use crate::control::scaling::{Change, ConfirmedRelease, Plan};
-use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
+use crate::control::worker::{Controller, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
@@ -157,7 +157,7 @@ struct DeployCommand<'a> {
 
 impl DeployCommand<'_> {
     /// Makes the requested release. A renewal first finishes a release that was interrupted.
-    async fn release_all(&mut self, controller: &mut ClusterController) -> Result<Exit, Failure> {
+    async fn release_all(&mut self, controller: &mut Controller) -> Result<Exit, Failure> {
         loop {
             match Box::pin(self.release(controller)).await? {
                 AfterRelease::Exit(exit) => return Ok(exit),
@@ -167,10 +167,7 @@ impl DeployCommand<'_> {
     }
 
     /// Plans, confirms and runs one release.
-    async fn release(
-        &mut self,
-        controller: &mut ClusterController,
-    ) -> Result<AfterRelease, Failure> {
+    async fn release(&mut self, controller: &mut Controller) -> Result<AfterRelease, Failure> {
         let Self { session, console, .. } = *self;
         let observation = controller.read_for_release().await?;
         let named = self.find_named_rollback(&observation)?;
@@ -299,7 +296,7 @@ impl DeployCommand<'_> {
     /// Runs a confirmed release until it ends or a signal stops it.
     async fn roll_out(
         &self,
-        controller: &mut ClusterController,
+        controller: &mut Controller,
         deployment: &Deployment,
         deleted: &[UnneededSnapshot],
         steps: &mut ReleaseSteps<'_>,
@@ -438,7 +435,7 @@ impl DeployCommand<'_> {
     }
 
     /// After a rejection for errors, finds out whether those have ended with the rollback.
-    async fn check_aftermath(&self, end: &ReleaseEnd, controller: &ClusterController) -> Aftermath {
+    async fn check_aftermath(&self, end: &ReleaseEnd, controller: &Controller) -> Aftermath {
         let (Err(ReleaseError::NotInUse), Some(observation)) = (&end.result, &end.observation)
         else {
             return Aftermath::Unknown;

@@ -9,7 +9,7 @@ use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
 use crate::control::setup::{SetupError, SnapshotRelease, SnapshotTaker};
-use crate::control::worker::ClusterController;
+use crate::control::worker::Controller;
 use crate::model::cluster::{Image, Member, Observation};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
@@ -19,7 +19,7 @@ impl DeployCommand<'_> {
         &self,
         deployment: &Deployment,
         observation: &Observation,
-        controller: &ClusterController,
+        controller: &Controller,
         signals: &mut Signals,
     ) -> Result<Image, Failure> {
         let Self { session, console, .. } = *self;
@@ -56,7 +56,7 @@ impl DeployCommand<'_> {
         &self,
         base: &Member,
         observation: &Observation,
-        controller: &ClusterController,
+        controller: &Controller,
     ) -> Infallible {
         let Self { session, console, .. } = *self;
         if !base.is_in_rotation() || observation.load_balancer.is_none() {

@@ -327,10 +327,13 @@ mod tests {
         let state = Arc::clone(&interface.state.borrow());
 
         let past = read_past(&recorder, &state.clusters[0], clock.now());
-        let mut app =
-            App::showing(state, Options { clock, range: FAST_RANGE, ..fixtures::options() });
+        let mut app = App::open(
+            state,
+            Options { clock, range: FAST_RANGE, ..fixtures::options() },
+            crate::app::commands::parse_palette,
+        );
         app.set_past(past);
-        app.handle_event(&Event::Key(KeyCode::Char('e').into()));
+        app.handle_input(&Event::Key(KeyCode::Char('e').into()));
         let Ok(mut terminal) = Terminal::new(TestBackend::new(120, 36));
         let Ok(_) = terminal.draw(|frame| app.draw(frame));
         terminal.backend().to_string()

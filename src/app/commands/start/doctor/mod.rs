@@ -34,7 +34,7 @@ use crate::control::doctor::{
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
 use crate::control::scaling::{OperationState, expired_tags};
-use crate::control::worker::{ClusterController, Evaluation};
+use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
 use crate::io::hook::{is_executable, program_name};
@@ -171,7 +171,7 @@ async fn repair(
     yes: bool,
     found: &[Diagnosis],
     observation: &Arc<Observation>,
-    controller: ClusterController,
+    controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {

@@ -194,7 +194,7 @@ async fn rehearse(
         board.begin("Add", "one clone".to_owned(), expected(OperationKind::UP));
     });
     // After a handover, the time that the load balancer takes would be in none of the phases.
-    let addition = Operation { change: Change::Up(1), origin: Origin::Program };
+    let addition = Operation { change: Change::Up(1), origin: Origin::Rehearsal };
     let added = operator.scale(addition, evaluation).await?;
     let addition_code = operator.failure_code();
     let has_responses = evaluation.observation.counts_responses();

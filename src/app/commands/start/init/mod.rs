@@ -47,7 +47,7 @@ use crate::app::program::token_expiry::{advise_renewal, warn_of_expiry};
 use crate::config::{self, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::control::doctor::{Diagnosis, Survey, clone_differences};
 use crate::control::setup::{
-    Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError,
+    Builder, Ceiling, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError,
     SetupStep, Wanted, WantedCertificate, obtain_certificate,
 };
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
@@ -308,7 +308,7 @@ impl<'a> Init<'a> {
             return Ok(());
         }
         let report = |progress: &str| self.console.progress(progress);
-        let builder = ClusterBuilder::new(&self.cloud, &report);
+        let builder = Builder::new(&self.cloud, &report);
         for droplet in Inventory::read(&self.cloud).await?.left_off() {
             builder.power_on(droplet).await?;
         }
@@ -437,7 +437,7 @@ impl<'a> Init<'a> {
         let console = self.console;
         let report = |progress: &str| console.progress(progress);
         let on_stage = |stage| console.board(|board| plan.begin_step(stage, board));
-        let mut builder = ClusterBuilder::new(&self.cloud, &report);
+        let mut builder = Builder::new(&self.cloud, &report);
         builder.on_stage = &on_stage;
         builder.reminds = !console.is_live();
 
@@ -503,7 +503,7 @@ fn check_power(base: &Droplet) -> Result<(), Failure> {
 /// Creates what is missing. With `power_off`, a signal stops the work instead of ending the
 /// program, so that the droplet is powered on again.
 async fn build(
-    builder: &ClusterBuilder<'_>,
+    builder: &Builder<'_>,
     proposal: &Proposal,
     power_off: bool,
     console: Console,

@@ -12,7 +12,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::token_expiry::advise_renewal;
 use crate::config::{self, Config, Environment};
-use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::control::observe::{MetricSelection, Observer};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
 use crate::io::hook::{Processes, SharedSettings};
@@ -116,7 +116,7 @@ async fn read_releases(
     spec: &Arc<ClusterSpec>,
 ) -> Result<Vec<PastRelease>, Failure> {
     let metrics = MetricSelection::default();
-    let mut observer = ClusterObserver::new(
+    let mut observer = Observer::new(
         client,
         Arc::new(Processes),
         SharedSettings::none(),

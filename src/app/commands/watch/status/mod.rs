@@ -17,7 +17,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::control::observe::CertificateWatch;
-use crate::control::worker::{ClusterController, Evaluation, Outage};
+use crate::control::worker::{Controller, Evaluation, Outage};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Observation, Problem};
 
@@ -62,7 +62,7 @@ struct StatusOutput {
 
 async fn cluster_status(
     session: &Session,
-    controller: &mut ClusterController,
+    controller: &mut Controller,
     certificates: &mut CertificateWatch,
     style: Style,
 ) -> Result<StatusOutput, CloudError> {

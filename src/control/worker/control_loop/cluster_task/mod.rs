@@ -37,7 +37,7 @@ use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
 use super::{detail, event};
 use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, WaitingResize};
 use crate::control::worker::command::Command;
-use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::presence::{Autoscaling, announce};
 use crate::control::worker::controller::runner::{Cancellation, OperationRunner};
@@ -95,8 +95,8 @@ impl Inbox {
 }
 
 enum ClusterJob {
-    Refreshed(Box<ClusterController>, Result<Evaluation, CloudError>),
-    CleanedUp(Box<ClusterController>),
+    Refreshed(Box<Controller>, Result<Evaluation, CloudError>),
+    CleanedUp(Box<Controller>),
     FetchedDetail(DropletDetail),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
     TookSnapshot(String, Result<Image, String>),
@@ -111,7 +111,7 @@ pub(super) struct ClusterTask<'a> {
     needs_publish: bool,
     changes: Changes,
     /// The controller, or `None` while a job is using it.
-    controller: Option<Box<ClusterController>>,
+    controller: Option<Box<Controller>>,
     runner: OperationRunner,
     jobs: JoinSet<ClusterJob>,
     refresh_started: Instant,
@@ -154,7 +154,7 @@ impl<'a> ClusterTask<'a> {
 
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();
-        let mut controller = ClusterController::new(
+        let mut controller = Controller::new(
             Arc::clone(&shared.cloud),
             Arc::clone(&shared.hooks),
             shared.settings.clone(),
@@ -406,7 +406,7 @@ impl<'a> ClusterTask<'a> {
 
     fn handle_refresh(
         &mut self,
-        controller: Box<ClusterController>,
+        controller: Box<Controller>,
         result: Result<Evaluation, CloudError>,
     ) {
         self.last_refresh = Instant::now();
@@ -424,7 +424,7 @@ impl<'a> ClusterTask<'a> {
         self.schedule();
     }
 
-    fn handle_evaluation(&mut self, controller: Box<ClusterController>, evaluation: &Evaluation) {
+    fn handle_evaluation(&mut self, controller: Box<Controller>, evaluation: &Evaluation) {
         let observation = &evaluation.observation;
         self.retry_at = None;
         self.observed_at = self.refresh_started;
@@ -483,7 +483,7 @@ impl<'a> ClusterTask<'a> {
 
     /// Starts the drain commands and the next operation. If autoscaling has nothing to do, it
     /// cleans up instead.
-    fn start_due_work(&mut self, mut controller: Box<ClusterController>, evaluation: &Evaluation) {
+    fn start_due_work(&mut self, mut controller: Box<Controller>, evaluation: &Evaluation) {
         let observation = &evaluation.observation;
         let may_scale = self.may_scale();
         if may_scale && let Some(demand) = controller.demand_preparation(observation) {
@@ -518,11 +518,7 @@ impl<'a> ClusterTask<'a> {
     }
 
     /// Cleans up in a separate job, so that the refresh is published first.
-    fn start_clean_up(
-        &mut self,
-        mut controller: Box<ClusterController>,
-        observation: Arc<Observation>,
-    ) {
+    fn start_clean_up(&mut self, mut controller: Box<Controller>, observation: Arc<Observation>) {
         self.jobs.spawn(async move {
             controller.store_limit().await;
             controller.clean_up(&observation).await;
@@ -551,7 +547,7 @@ impl<'a> ClusterTask<'a> {
         self.needs_publish = true;
     }
 
-    fn update_history(&mut self, controller: &ClusterController) {
+    fn update_history(&mut self, controller: &Controller) {
         let (samples, range) = controller.history();
         if self.samples_revision == Some(samples.revision()) && self.state.history.range == range {
             return;

@@ -12,7 +12,7 @@ use super::operations::mark_crashed;
 use crate::control::scaling::{OperationState, Plan, Reporter};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
-use crate::control::worker::controller::ClusterController;
+use crate::control::worker::controller::Controller;
 use crate::control::worker::driver::Driver;
 use crate::control::worker::driver::replacement::Replacement;
 use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
@@ -96,7 +96,7 @@ impl ClusterTask<'_> {
         sender: mpsc::UnboundedSender<News>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let shared = Arc::clone(&self.shared);
-        let mut controller = ClusterController::new(
+        let mut controller = Controller::new(
             Arc::clone(&shared.cloud),
             Arc::clone(&shared.hooks),
             shared.settings.clone(),

@@ -1,0 +1,206 @@
+//! Drives the program's own types on a simulated cloud, as its commands do.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cloud::RebootMethod;
+use dropscale::cluster::ClusterSpec;
+use dropscale::control::next::Goal;
+use dropscale::model::release::Deployment;
+use dropscale::observe::{MetricSelection, Observer};
+use dropscale::policy::Policy;
+use dropscale::scaling::{
+    Change, ConfirmedRelease, Nonces, Operation, OperationState, Origin, Reporter, RollingTask,
+    Scaler, Steering,
+};
+use dropscale::simulator::SimulatedCloud;
+use dropscale::worker::{
+    self, Autoscaling, Controller, Driver, Evaluation, Handle, RebootSeries, ReleaseEnd,
+    ReleaseError, Replacement, Setup, cancelled_by,
+};
+use tokio_util::sync::CancellationToken;
+
+pub fn observer(
+    cloud: Arc<SimulatedCloud>,
+    spec: Arc<ClusterSpec>,
+    selection: MetricSelection,
+) -> Observer {
+    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
+    Observer::new(cloud, hooks, settings, spec, selection)
+}
+
+/// Returns a controller that only reads the metrics of its policy, and keeps no history.
+pub fn controller(
+    cloud: Arc<SimulatedCloud>,
+    spec: Arc<ClusterSpec>,
+    policy: Arc<Policy>,
+    nonces: Nonces,
+) -> Controller {
+    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
+    Controller::new(cloud, hooks, settings, spec, policy, Duration::ZERO, nonces)
+}
+
+/// Starts the control loop.
+pub fn start(cloud: Arc<SimulatedCloud>, setup: Setup) -> Handle {
+    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
+    worker::start(cloud, hooks, settings, setup)
+}
+
+/// What the commands do with a controller. Each method ends early when `stop` resolves.
+pub trait Drive {
+    /// Runs one operation.
+    async fn run(
+        &self,
+        operation: Operation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> OperationState;
+
+    /// Does what `auto` does after an evaluation. Returns the last operation.
+    async fn act(
+        &mut self,
+        evaluation: &Evaluation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> Option<OperationState>;
+
+    /// Makes a change as its command does. Returns the last operation.
+    async fn request(&mut self, change: Change) -> Option<OperationState>;
+
+    /// Adds clones as `up` does.
+    async fn add_clones(&mut self, count: usize) -> Vec<OperationState>;
+
+    /// Runs the loop of `reboot --all`.
+    async fn reboot_series(
+        &mut self,
+        series: &mut RebootSeries,
+        method: RebootMethod,
+        report: Reporter,
+    ) -> Result<(), ReleaseError>;
+
+    /// Runs the loop of `run --rolling`.
+    async fn roll_series(
+        &mut self,
+        batches: &[RollingTask],
+        report: Reporter,
+    ) -> Result<(), ReleaseError>;
+
+    /// Runs the steps of `replace`.
+    async fn replace_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        report: Reporter,
+    ) -> Result<(), ReleaseError>;
+
+    /// Starts or continues a release that deletes no snapshots, and makes its steps.
+    async fn deploy(
+        &mut self,
+        deployment: &Deployment,
+        say: &(dyn Fn(&str) + Sync),
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> ReleaseEnd;
+}
+
+impl Drive for Controller {
+    async fn run(
+        &self,
+        operation: Operation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> OperationState {
+        let run = |stop| self.runner().run(operation, Steering::default(), report, stop);
+        cancelled_by(stop, run).await.state
+    }
+
+    async fn act(
+        &mut self,
+        evaluation: &Evaluation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> Option<OperationState> {
+        self.start_round(&evaluation.observation, Autoscaling::On).await;
+        let observation = Arc::clone(&evaluation.observation);
+        let act = async |stop| {
+            let driver = Driver::new(self, &|_| {}, report, stop);
+            driver.with_observation(Some(observation)).pursue(&evaluation.goal()).await.1.pop()
+        };
+        cancelled_by(stop, act).await
+    }
+
+    async fn request(&mut self, change: Change) -> Option<OperationState> {
+        let origin = Origin::Command { required_count: None, shortfall: None };
+        let goal = Goal::Request(Operation { change, origin });
+        Box::pin(driver(self, Arc::new(|_| {})).pursue(&goal)).await.1.pop()
+    }
+
+    async fn add_clones(&mut self, count: usize) -> Vec<OperationState> {
+        let mut operations = Vec::new();
+        // The outcomes of the operations already report any failure.
+        let _ = Box::pin(driver(self, Arc::new(|_| {})).add_clones(count, &mut operations)).await;
+        operations
+    }
+
+    async fn reboot_series(
+        &mut self,
+        series: &mut RebootSeries,
+        method: RebootMethod,
+        report: Reporter,
+    ) -> Result<(), ReleaseError> {
+        Ok(Box::pin(driver(self, report).reboot_series(series, method)).await?)
+    }
+
+    async fn roll_series(
+        &mut self,
+        batches: &[RollingTask],
+        report: Reporter,
+    ) -> Result<(), ReleaseError> {
+        Ok(Box::pin(driver(self, report).roll_batches(batches)).await?)
+    }
+
+    async fn replace_clone(
+        &mut self,
+        replacement: &mut Replacement,
+        report: Reporter,
+    ) -> Result<(), ReleaseError> {
+        Ok(Box::pin(driver(self, report).replace_clone(replacement, &|_| {})).await?)
+    }
+
+    async fn deploy(
+        &mut self,
+        deployment: &Deployment,
+        say: &(dyn Fn(&str) + Sync),
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> ReleaseEnd {
+        let confirmed =
+            ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: Vec::new() };
+        cancelled_by(stop, |stop| self.release(&confirmed, say, report, stop)).await
+    }
+}
+
+/// Returns the loop of the commands, which nothing stops.
+fn driver(controller: &mut Controller, report: Reporter) -> Driver<'_> {
+    Driver::new(controller, &|_| {}, report, CancellationToken::new())
+}
+
+pub trait Operate {
+    /// Runs an operation until it ends, and returns its last state.
+    async fn operate(
+        &self,
+        observer: Observer,
+        operation: Operation,
+        report: Reporter,
+    ) -> OperationState;
+}
+
+impl Operate for Scaler {
+    async fn operate(
+        &self,
+        observer: Observer,
+        operation: Operation,
+        report: Reporter,
+    ) -> OperationState {
+        self.run(observer, operation, report).await.state
+    }
+}
