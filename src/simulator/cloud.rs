@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future;
 
 use super::convert::{
@@ -12,8 +13,8 @@ use super::convert::{
 };
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::io::cloud::{
-    Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet,
-    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
+    Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, DropletListing,
+    NewDroplet, NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
     SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes, SharedSettings};
@@ -198,10 +199,11 @@ fn ids(droplets: &[DropletId]) -> Vec<u64> {
     droplets.iter().map(|id| id.0).collect()
 }
 
+#[async_trait]
 impl Cloud for SimulatedCloud {
     /// Ignores the log, because the simulated world records its calls itself.
-    fn with_log(&self, _log: &RecentRequests) -> Self {
-        self.clone()
+    fn with_log(&self, _log: &RecentRequests) -> Arc<dyn Cloud> {
+        Arc::new(self.clone())
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
@@ -227,6 +229,10 @@ impl Cloud for SimulatedCloud {
             Ok(visible.map(|droplet| to_droplet(droplet, world)).collect())
         };
         self.call("GET", "/v2/droplets".to_owned(), list).await
+    }
+
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() })
     }
 
     async fn droplet_documents(&self, tag: &str) -> Result<Vec<serde_json::Value>> {
@@ -393,6 +399,11 @@ impl Cloud for SimulatedCloud {
         Ok(listing)
     }
 
+    /// The simulated pool has a public image, so it needs none of the account's.
+    async fn pool_images(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
         Ok(self.pool_changes(pool).await?.into_iter().map(|change| change.event).collect())
     }
@@ -493,6 +504,11 @@ impl Cloud for SimulatedCloud {
         .await
     }
 
+    /// The demo shows no name of a team.
+    async fn team_name(&self) -> Result<Option<String>> {
+        Ok(None)
+    }
+
     async fn droplet_series(
         &self,
         id: DropletId,
@@ -521,6 +537,22 @@ impl Cloud for SimulatedCloud {
             Ok(to_series(world.balancer_series(&id.0, series, start, end)))
         })
         .await
+    }
+
+    async fn create_https_load_balancer(
+        &self,
+        new: &NewLoadBalancer,
+        _certificate_id: &str,
+    ) -> Result<LoadBalancer> {
+        self.create_load_balancer(new).await
+    }
+
+    fn counts_some_requests(&self, _id: &LoadBalancerId) -> bool {
+        false
+    }
+
+    fn has_sticky_sessions(&self, _id: &LoadBalancerId) -> bool {
+        false
     }
 
     fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {

@@ -12,7 +12,7 @@ use crate::app::program::lookup::choose_droplet;
 use crate::app::program::subject::Subject;
 use crate::config::When;
 use crate::control::worker::Outage;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
 use crate::model::policy::Schedule;
 use crate::util::suggest::did_you_mean;

@@ -8,7 +8,7 @@ use super::session::Session;
 use super::subject::{Subject, Unconfigured, WatchedGroup};
 use crate::config::Environment;
 use crate::control::observe::{Gap, MetricSelection};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
 use crate::util::suggest::did_you_mean;
 

@@ -76,7 +76,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::io::cloud::DynCloud;
+    use crate::io::cloud::Cloud;
     use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 
     /// Writes a tag and settles. Returns how long that took, and whether another client's next list

@@ -16,7 +16,7 @@ use crate::control::observe::{
     Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account,
 };
 use crate::io::cloud::digitalocean::Client;
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
     ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing,
 };

@@ -19,7 +19,7 @@ use crate::control::worker::{
     self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Reviews, Setup,
     start_reviews,
 };
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, elapsed};
 use crate::model::findings::Notice;
 

@@ -15,7 +15,7 @@ use super::redact;
 use crate::app::program::json::{info, operation, refused};
 use crate::control::scaling::{Change, Kind, Operation, OperationState};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::Arrival;
 use crate::model::policy::Refusal;

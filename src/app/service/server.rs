@@ -34,7 +34,7 @@ use crate::app::program::console::{Console, pretty};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::config::{read_text, warn_if_readable};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
 
 /// The most open connections. A further one replaces the oldest, preferably one without the secret.

@@ -50,7 +50,7 @@ pub struct Facts<'a> {
 impl<'a> Facts<'a> {
     /// Reads what an observation does not contain. What cannot be read is not checked.
     pub async fn read(
-        cloud: &impl Cloud,
+        cloud: &dyn Cloud,
         spec: &'a ClusterSpec,
         policy: &'a Policy,
         observation: &'a Observation,
@@ -64,7 +64,7 @@ impl<'a> Facts<'a> {
 
     /// Like [`Self::read`], and also returns what could not be read.
     pub(crate) async fn read_with_gaps(
-        cloud: &impl Cloud,
+        cloud: &dyn Cloud,
         spec: &'a ClusterSpec,
         policy: &'a Policy,
         observation: &'a Observation,

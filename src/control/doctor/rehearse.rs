@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::control::scaling::{Phase, PhaseState};
-use crate::io::cloud::{Cloud, DropletAction, DynCloud};
+use crate::io::cloud::{Cloud, DropletAction};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Lock, Nonce, Timing, elapsed};
 
 /// A proposed timeout is this many times longer than what was measured once.
@@ -89,13 +89,12 @@ pub type Durations = BTreeMap<Step, Duration>;
 /// Measures how soon a new tag on the base droplet is visible. The tag is a lock that has already
 /// expired: it blocks no operation, and if this program is killed, the next one deletes it.
 pub async fn measure_tag(
-    cloud: &impl Cloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     base: DropletId,
     nonce: Nonce,
     durations: &RefCell<Durations>,
 ) {
-    let cloud: &dyn DynCloud = cloud;
     let now = cloud.clock().now();
     let expired_at = now.checked_sub(Lock::LEASE + MINUTE).unwrap_or(now);
     let tag = Lock::new(expired_at, nonce).tag(&spec.clone_prefix);
@@ -118,7 +117,7 @@ pub async fn measure_tag(
 
 /// Measures how soon a droplet is visible that was created just now.
 pub async fn measure_droplet(
-    cloud: &impl Cloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     id: DropletId,
     durations: &RefCell<Durations>,
@@ -138,7 +137,7 @@ pub async fn measure_droplet(
 /// Measures when a change of a droplet is visible in the droplet itself, and in the list of the
 /// cluster's droplets.
 async fn measure_visibility(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     id: DropletId,
     is_changed: impl Fn(&Droplet) -> bool,

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Diagnosis, SurveyLogin};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
 use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};

@@ -57,7 +57,7 @@ pub use resources::resolve::find_image;
 pub(crate) use resources::unwritten::UnwrittenTags;
 
 use self::metrics::own;
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary, Window};
+use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary, Window};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Metric, Observation, Responses, ScalingRecord, Series,
@@ -121,7 +121,7 @@ pub struct Observer {
 
 impl Observer {
     pub fn new(
-        cloud: Arc<dyn DynCloud>,
+        cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
         settings: SharedSettings,
         spec: Arc<ClusterSpec>,
@@ -235,7 +235,7 @@ impl Observer {
 
     /// The same observer with another handle to the account.
     #[must_use]
-    pub fn with_cloud(self, cloud: Arc<dyn DynCloud>) -> Self {
+    pub fn with_cloud(self, cloud: Arc<dyn Cloud>) -> Self {
         Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
     }
 

@@ -45,7 +45,7 @@ pub fn operation_tags(droplet: &Droplet) -> impl Iterator<Item = &String> {
 /// Removes the tags of unfinished operations, makes sure that they are gone, and only then adds the
 /// ownership tag. That tag must exist.
 pub async fn adopt(
-    cloud: &impl Cloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     observation: &Observation,
     id: DropletId,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::run::{DropletWork, Run};
-use crate::io::cloud::{ApiRequest, CloudError, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud, CloudError};
 use crate::model::cluster::{Firewall, FirewallExtension, Observation};
 
 /// How long a request is repeated. DigitalOcean may not know a tag that was just created.
@@ -47,7 +47,7 @@ impl FirewallExtension {
     }
 
     /// Adds the ownership tag to all firewalls. If one refuses, removes it from the others again.
-    pub(crate) async fn apply(&self, cloud: &dyn DynCloud) -> Result<(), Box<FirewallError>> {
+    pub(crate) async fn apply(&self, cloud: &dyn Cloud) -> Result<(), Box<FirewallError>> {
         let fail = |cause, is_partial| {
             Err(Box::new(FirewallError { cause, extension: self.clone(), is_partial }))
         };
@@ -68,7 +68,7 @@ impl FirewallExtension {
     }
 }
 
-async fn add_tag(cloud: &dyn DynCloud, firewall: &Firewall, tag: &str) -> Result<(), CloudError> {
+async fn add_tag(cloud: &dyn Cloud, firewall: &Firewall, tag: &str) -> Result<(), CloudError> {
     let may_pass = |error: &CloudError| !error.is_unauthorized() && !firewall.is_full();
     let Err(error) = retry(|| cloud.add_firewall_tag(&firewall.id, tag), may_pass).await else {
         return Ok(());
@@ -81,7 +81,7 @@ async fn add_tag(cloud: &dyn DynCloud, firewall: &Firewall, tag: &str) -> Result
 }
 
 /// Removes the tag from as many of the firewalls as possible. Returns true if that is all of them.
-async fn remove_tag(cloud: &dyn DynCloud, firewalls: &[Firewall], tag: &str) -> bool {
+async fn remove_tag(cloud: &dyn Cloud, firewalls: &[Firewall], tag: &str) -> bool {
     let mut is_removed = true;
     for firewall in firewalls {
         let request = || cloud.remove_firewall_tag(&firewall.id, tag);

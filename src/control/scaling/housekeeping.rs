@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::io::cloud::{CloudError, DynCloud, TagSummary};
+use crate::io::cloud::{Cloud, CloudError, TagSummary};
 use crate::model::cluster::{
     Backoff, ClusterSpec, FailureRecord, Marker, Observation, OperationTag, Presence, Remover,
     ScalingRecord, Tag, TagTime, TagValue, WaitingPerson, elapsed,
@@ -14,7 +14,7 @@ use crate::model::cluster::{
 use crate::model::policy::Policy;
 
 /// Deletes tags. Stops at the first error: the next refresh finds the rest again.
-pub async fn delete_each_tag(cloud: &dyn DynCloud, tags: &[String]) -> Result<(), CloudError> {
+pub async fn delete_each_tag(cloud: &dyn Cloud, tags: &[String]) -> Result<(), CloudError> {
     for tag in tags {
         cloud.delete_tag(tag).await?;
     }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::run::DropletWork;
 use super::{Change, Plan};
 use crate::control::observe::{SnapshotUsesError, read_snapshot_uses};
-use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::Policy;
 use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot, has_ended_well};

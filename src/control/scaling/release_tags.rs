@@ -3,7 +3,7 @@
 use super::Origin;
 use super::result::OperationError;
 use super::run::{DropletWork, Run};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Backoff, CaveatsTag, DropletId, Milestone, MilestoneTag, Observation, Release, ReleaseRecord,
     SnapshotProof, SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,

@@ -17,7 +17,7 @@ use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, Origin, Steering, backoff};
 use crate::control::observe::Observer;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
 use crate::model::policy::Policy;
 
@@ -25,7 +25,7 @@ use crate::model::policy::Policy;
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
 
 pub struct Scaler {
-    cloud: Arc<dyn DynCloud>,
+    cloud: Arc<dyn Cloud>,
     pub spec: Arc<ClusterSpec>,
     policy: Arc<Policy>,
     nonces: Nonces,
@@ -36,7 +36,7 @@ pub struct Scaler {
 
 impl Scaler {
     pub fn new(
-        cloud: Arc<dyn DynCloud>,
+        cloud: Arc<dyn Cloud>,
         spec: Arc<ClusterSpec>,
         policy: Arc<Policy>,
         nonces: Nonces,

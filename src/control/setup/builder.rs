@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use super::inventory::is_member;
 use super::proposal::{Proposal, Wanted};
 use crate::control::observe::health;
-use crate::io::cloud::{CloudError, DynCloud, NewLoadBalancer};
+use crate::io::cloud::{Cloud, CloudError, NewLoadBalancer};
 use crate::model::cluster::{
     Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed,
 };
@@ -61,7 +61,7 @@ pub struct Cluster {
 }
 
 pub struct Builder<'a> {
-    pub(super) cloud: &'a dyn DynCloud,
+    pub(super) cloud: &'a dyn Cloud,
     pub(super) report: &'a dyn Fn(&str),
     /// The certificate that a new load balancer gets.
     pub certificate_id: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) enum BuildStage {
 }
 
 impl<'a> Builder<'a> {
-    pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
+    pub fn new(cloud: &'a dyn Cloud, report: &'a dyn Fn(&str)) -> Self {
         Self { cloud, report, certificate_id: None, on_stage: &|_| {}, reminds: true }
     }
 
@@ -251,7 +251,7 @@ impl<'a> Builder<'a> {
 /// Searches for what a request may have created although its response was lost, so that it is not
 /// created twice. The search continues for as long as the API's lists can be stale.
 pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     report: &(impl Fn(&str) + ?Sized),
     error: &CloudError,
     find: impl Fn() -> F,

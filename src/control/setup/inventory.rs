@@ -32,13 +32,13 @@ pub struct Configured {
 }
 
 impl Inventory {
-    pub async fn read(cloud: &impl Cloud) -> Result<Self> {
+    pub async fn read(cloud: &dyn Cloud) -> Result<Self> {
         let (inventory, _global) = Self::read_with_global(cloud).await?;
         Ok(inventory)
     }
 
     /// Reads the inventory, and separately returns the global load balancers that it leaves out.
-    pub(crate) async fn read_with_global(cloud: &impl Cloud) -> Result<(Self, Vec<LoadBalancer>)> {
+    pub(crate) async fn read_with_global(cloud: &dyn Cloud) -> Result<(Self, Vec<LoadBalancer>)> {
         let pool_members = async {
             match cloud.pool_members().await {
                 // The token may lack the permission to read pools.

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use super::builder::{Builder, Delays, SetupError, search};
-use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud};
+use crate::io::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, elapsed,
     format_duration, power_on_tag,
@@ -34,7 +34,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Takes snapshots. Unlike a [`Builder`], it can move between threads.
 pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
-    pub cloud: &'a dyn DynCloud,
+    pub cloud: &'a dyn Cloud,
     pub report: &'a R,
     /// The release that needs a new snapshot. Without one, a snapshot that is being taken, or an
     /// existing one with the same name, is good enough.

@@ -8,7 +8,7 @@ use futures::future;
 
 use crate::control::observe::{MetricSelection, Observer};
 use crate::control::scaling::{Lease, Nonces, OperationError};
-use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
+use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
@@ -89,7 +89,7 @@ impl TagRemoval {
     /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has
     /// the same prefix.
     pub async fn plan(
-        cloud: Arc<dyn DynCloud>,
+        cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
         settings: SharedSettings,
         spec: &Arc<ClusterSpec>,
@@ -200,7 +200,7 @@ impl From<OperationError> for UndoError {
 }
 
 fn observer(
-    cloud: &Arc<dyn DynCloud>,
+    cloud: &Arc<dyn Cloud>,
     hooks: &Arc<dyn Hooks>,
     settings: &SharedSettings,
     spec: &Arc<ClusterSpec>,

@@ -1,25 +1,27 @@
 //! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over
 //! HTTP, and `simulator` in memory. `consistent` wraps either, so that reads show the writes before
-//! them. The program uses them as trait objects (`dynamic`).
+//! them.
+//!
+//! The program takes a `dyn Cloud`, because generic code would be compiled again for each cloud, and
+//! in every test.
 
 pub(crate) mod authorities;
 mod certificates;
 mod clock;
 mod consistent;
 pub mod digitalocean;
-mod dynamic;
 mod error;
 mod recent_requests;
 mod request;
 mod types;
 
-use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 pub(crate) use certificates::{AccountCertificate, CertificateState, NewCertificate};
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
 pub(crate) use consistent::ConsistentCloud;
-pub(crate) use dynamic::DynCloud;
 pub(crate) use error::set_token_advice;
 pub use error::{CloudError, CloudErrorKind};
 #[doc(hidden)]
@@ -52,299 +54,187 @@ const NEW_TAG_INTERVAL: Duration = Duration::from_secs(2);
 /// The result of a call to the cloud.
 pub type Result<T> = std::result::Result<T, CloudError>;
 
-fn unsupported<T>(request: &ApiRequest) -> std::future::Ready<Result<T>> {
-    std::future::ready(Err(CloudError {
-        kind: CloudErrorKind::Rejected,
-        request: request.to_string(),
-        status: None,
-        message: "it is not supported".to_owned(),
-    }))
-}
-
 /// An account with droplets, load balancers, tags and metrics.
 ///
 /// Lists are complete. Calls have a deadline, and are retried where repeating them is harmless.
+#[async_trait]
 pub trait Cloud: Send + Sync + 'static {
     /// Returns another handle to the same account. The requests that are sent with it are added to
     /// `recent`.
     #[must_use]
-    fn with_log(&self, recent: &RecentRequests) -> Self
-    where
-        Self: Sized;
+    fn with_log(&self, recent: &RecentRequests) -> Arc<dyn Cloud>;
 
     /// Returns all droplets with this tag. A droplet created a moment ago may be missing.
-    fn droplets(&self, tag: &str) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
+    async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>>;
 
-    fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
+    async fn all_droplets(&self) -> Result<Vec<Droplet>>;
 
     /// Like [`Self::all_droplets`], but leaves out what cannot be read instead of failing. Use it
     /// only for watching, because a droplet whose tags are hidden seems to have none.
-    #[doc(hidden)]
-    fn readable_droplets(&self) -> impl Future<Output = Result<DropletListing>> + Send {
-        async {
-            Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() })
-        }
-    }
+    async fn readable_droplets(&self) -> Result<DropletListing>;
 
     /// Returns the same droplets as [`Self::droplets`], as the API's own JSON objects.
-    fn droplet_documents(
-        &self,
-        tag: &str,
-    ) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;
+    async fn droplet_documents(&self, tag: &str) -> Result<Vec<serde_json::Value>>;
 
-    fn droplet(&self, id: DropletId) -> impl Future<Output = Result<Droplet>> + Send;
+    async fn droplet(&self, id: DropletId) -> Result<Droplet>;
 
     /// Creates a droplet. After an error with [`CloudError::may_have_succeeded`] it may exist:
     /// search for it by a unique tag before creating another one.
-    fn create_droplet(&self, new: &NewDroplet) -> impl Future<Output = Result<Droplet>> + Send;
+    async fn create_droplet(&self, new: &NewDroplet) -> Result<Droplet>;
 
     /// Deletes a droplet. Succeeds if it is already gone.
-    fn delete_droplet(&self, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+    async fn delete_droplet(&self, id: DropletId) -> Result<()>;
 
     /// Asks the droplet's operating system to shut down. Returns `None` if it is already off.
-    fn shut_down(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+    async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>>;
 
     /// Cuts a droplet's power. Returns `None` if it is already off.
-    fn power_off(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+    async fn power_off(&self, id: DropletId) -> Result<Option<ActionId>>;
 
     /// Powers a droplet on. Returns `None` if it is already on.
-    fn power_on(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+    async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>>;
 
     /// Starts a reboot. The droplet's status may never show it. After an error with
     /// [`CloudError::may_have_succeeded`], look for it in [`Self::actions`].
-    #[doc(hidden)]
-    fn reboot(
-        &self,
-        id: DropletId,
-        method: RebootMethod,
-    ) -> impl Future<Output = Result<ActionId>> + Send {
-        unsupported(&ApiRequest::reboot(id, method))
-    }
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId>;
 
     /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look
     /// for it in [`Self::actions`].
-    fn take_snapshot(
-        &self,
-        id: DropletId,
-        name: &str,
-    ) -> impl Future<Output = Result<ActionId>> + Send;
+    async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId>;
 
-    fn action(
-        &self,
-        droplet: DropletId,
-        action: ActionId,
-    ) -> impl Future<Output = Result<DropletAction>> + Send;
+    async fn action(&self, droplet: DropletId, action: ActionId) -> Result<DropletAction>;
 
     /// Returns the action history of a droplet, newest first.
-    fn actions(
-        &self,
-        droplet: DropletId,
-    ) -> impl Future<Output = Result<Vec<DropletAction>>> + Send;
+    async fn actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>>;
 
     /// Returns all droplet snapshots.
-    fn snapshots(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
+    async fn snapshots(&self) -> Result<Vec<Image>>;
 
     /// Like [`Self::snapshots`], with the sizes that are billed.
-    #[doc(hidden)]
-    fn billed_snapshots(&self) -> impl Future<Output = Result<SnapshotListing>> + Send {
-        async {
-            Ok(SnapshotListing { images: self.snapshots().await?, ..SnapshotListing::default() })
-        }
-    }
+    async fn billed_snapshots(&self) -> Result<SnapshotListing>;
 
     /// Deletes a snapshot for good. Succeeds if it is already gone.
-    #[doc(hidden)]
-    fn delete_snapshot(&self, id: u64) -> impl Future<Output = Result<()>> + Send {
-        unsupported(&ApiRequest::delete_snapshot(id))
-    }
+    async fn delete_snapshot(&self, id: u64) -> Result<()>;
 
-    fn private_images(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
+    async fn private_images(&self) -> Result<Vec<Image>>;
 
     /// Returns all droplet sizes on sale.
-    fn sizes(&self) -> impl Future<Output = Result<Vec<Size>>> + Send;
+    async fn sizes(&self) -> Result<Vec<Size>>;
 
-    fn load_balancers(&self) -> impl Future<Output = Result<Vec<LoadBalancer>>> + Send;
+    async fn load_balancers(&self) -> Result<Vec<LoadBalancer>>;
 
-    fn load_balancer(
-        &self,
-        id: &LoadBalancerId,
-    ) -> impl Future<Output = Result<LoadBalancer>> + Send;
+    async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer>;
 
     /// Returns how a load balancer that has been read is billed, as far as that is known.
-    #[doc(hidden)]
-    fn load_balancer_billing(&self, _id: &LoadBalancerId) -> BalancerBilling {
-        BalancerBilling::default()
-    }
+    fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling;
 
     /// Returns true if a load balancer that has been read counts some requests of visitors, even if
     /// others pass through it encrypted.
-    #[doc(hidden)]
-    fn counts_some_requests(&self, _id: &LoadBalancerId) -> bool {
-        false
-    }
+    fn counts_some_requests(&self, id: &LoadBalancerId) -> bool;
 
     /// Returns true if a load balancer that has been read keeps each visitor on one droplet.
-    #[doc(hidden)]
-    fn has_sticky_sessions(&self, _id: &LoadBalancerId) -> bool {
-        false
-    }
+    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool;
 
     /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may
     /// exist: search for its name.
-    fn create_load_balancer(
-        &self,
-        new: &NewLoadBalancer,
-    ) -> impl Future<Output = Result<LoadBalancer>> + Send;
+    async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer>;
 
     /// Like [`Self::create_load_balancer`], with HTTPS on port 443.
-    #[doc(hidden)]
-    fn create_https_load_balancer(
+    async fn create_https_load_balancer(
         &self,
-        _new: &NewLoadBalancer,
-        _certificate_id: &str,
-    ) -> impl Future<Output = Result<LoadBalancer>> + Send {
-        std::future::ready(Err(CloudError {
-            kind: CloudErrorKind::Rejected,
-            request: "POST /v2/load_balancers".to_owned(),
-            status: None,
-            message: "this cloud has no certificates".to_owned(),
-        }))
-    }
+        new: &NewLoadBalancer,
+        certificate_id: &str,
+    ) -> Result<LoadBalancer>;
 
     /// Adds droplets to a load balancer. Succeeds if they are already there.
-    fn attach(
-        &self,
-        id: &LoadBalancerId,
-        droplets: &[DropletId],
-    ) -> impl Future<Output = Result<()>> + Send;
+    async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()>;
 
     /// Removes droplets from a load balancer. Succeeds if they are not there.
-    fn detach(
-        &self,
-        id: &LoadBalancerId,
-        droplets: &[DropletId],
-    ) -> impl Future<Output = Result<()>> + Send;
+    async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()>;
 
     /// Returns the droplets of all Autoscale Pools, which can destroy them at any time.
-    fn pool_members(&self) -> impl Future<Output = Result<Vec<DropletId>>> + Send;
+    async fn pool_members(&self) -> Result<Vec<DropletId>>;
 
-    /// Returns all Autoscale Pools with their droplets. A cloud without this service has none.
-    fn pools(&self) -> impl Future<Output = Result<Vec<Pool>>> + Send {
-        async { Ok(Vec::new()) }
-    }
+    /// Returns all Autoscale Pools with their droplets.
+    async fn pools(&self) -> Result<Vec<Pool>>;
 
     /// Like [`Self::pools`], with their statuses and the reasons why members are unhealthy.
-    #[doc(hidden)]
-    fn pool_listing(&self) -> impl Future<Output = Result<PoolListing>> + Send {
-        async { Ok(PoolListing { pools: self.pools().await?, ..PoolListing::default() }) }
-    }
+    async fn pool_listing(&self) -> Result<PoolListing>;
 
     /// Returns the image in the template of each Autoscale Pool, by ID or by name.
-    #[doc(hidden)]
-    fn pool_images(&self) -> impl Future<Output = Result<Vec<String>>> + Send {
-        async { Ok(Vec::new()) }
-    }
+    async fn pool_images(&self) -> Result<Vec<String>>;
 
     /// Returns the last changes of a pool's size, in any order.
-    fn pool_history(&self, _pool: &str) -> impl Future<Output = Result<Vec<PoolEvent>>> + Send {
-        async { Ok(Vec::new()) }
-    }
+    async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>>;
 
     /// Like [`Self::pool_history`], with the reasons of failures.
-    #[doc(hidden)]
-    fn pool_changes(&self, pool: &str) -> impl Future<Output = Result<Vec<PoolChange>>> + Send {
-        async move {
-            let events = self.pool_history(pool).await?.into_iter();
-            Ok(events.map(|event| PoolChange { event, error_reason: String::new() }).collect())
-        }
-    }
+    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>>;
 
-    fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
+    async fn firewalls(&self) -> Result<Vec<Firewall>>;
 
     /// Lets a firewall protect the droplets with an existing tag.
-    fn add_firewall_tag(
-        &self,
-        firewall: &str,
-        tag: &str,
-    ) -> impl Future<Output = Result<()>> + Send {
-        unsupported(&ApiRequest::add_firewall_tag(firewall, tag))
-    }
+    async fn add_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()>;
 
     /// Ends a firewall's protection of the droplets with a tag.
-    fn remove_firewall_tag(
-        &self,
-        firewall: &str,
-        tag: &str,
-    ) -> impl Future<Output = Result<()>> + Send {
-        unsupported(&ApiRequest::remove_firewall_tag(firewall, tag))
-    }
+    async fn remove_firewall_tag(&self, firewall: &str, tag: &str) -> Result<()>;
 
-    fn assign_to_project(
-        &self,
-        project: &str,
-        id: DropletId,
-    ) -> impl Future<Output = Result<()>> + Send;
+    async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()>;
 
-    fn tags(&self) -> impl Future<Output = Result<Vec<TagSummary>>> + Send;
+    async fn tags(&self) -> Result<Vec<TagSummary>>;
 
     /// Returns the number of droplets with this tag, or 0 if the tag does not exist.
-    fn count_tagged(&self, tag: &str) -> impl Future<Output = Result<u64>> + Send;
+    async fn count_tagged(&self, tag: &str) -> Result<u64>;
 
     /// Creates a tag. Succeeds if it exists.
-    fn create_tag(&self, tag: &str) -> impl Future<Output = Result<()>> + Send;
+    async fn create_tag(&self, tag: &str) -> Result<()>;
 
     /// Deletes a tag and removes it from all resources. Succeeds if it does not exist.
-    fn delete_tag(&self, tag: &str) -> impl Future<Output = Result<()>> + Send;
+    async fn delete_tag(&self, tag: &str) -> Result<()>;
 
     /// Adds an existing tag to a droplet.
-    fn tag_droplet(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+    async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()>;
 
     /// Creates a tag if necessary, and adds it to a droplet. For a moment, a new tag may not be
     /// found.
-    fn add_tag(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send {
-        async move {
-            self.create_tag(tag).await?;
-            let deadline = Instant::now() + NEW_TAG_TIMEOUT;
-            loop {
-                match self.tag_droplet(tag, id).await {
-                    Err(error) if error.is_not_found() && Instant::now() < deadline => {
-                        sleep(NEW_TAG_INTERVAL).await;
-                    }
-                    result => return result,
+    async fn add_tag(&self, tag: &str, id: DropletId) -> Result<()> {
+        self.create_tag(tag).await?;
+        let deadline = Instant::now() + NEW_TAG_TIMEOUT;
+        loop {
+            match self.tag_droplet(tag, id).await {
+                Err(error) if error.is_not_found() && Instant::now() < deadline => {
+                    sleep(NEW_TAG_INTERVAL).await;
                 }
+                result => return result,
             }
         }
     }
 
     /// Removes a tag from a droplet. Succeeds if the droplet does not have it.
-    fn untag_droplet(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+    async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()>;
 
     /// Returns the invoice for the current month.
-    fn invoice(&self) -> impl Future<Output = Result<Vec<InvoiceItem>>> + Send;
+    async fn invoice(&self) -> Result<Vec<InvoiceItem>>;
 
     /// Returns the account's id and limits.
-    fn account(&self) -> impl Future<Output = Result<Account>> + Send;
+    async fn account(&self) -> Result<Account>;
 
     /// Returns the name of the token's team, if it has one.
-    #[doc(hidden)]
-    fn team_name(&self) -> impl Future<Output = Result<Option<String>>> + Send {
-        async { Ok(None) }
-    }
+    async fn team_name(&self) -> Result<Option<String>>;
 
     /// Returns a metric of a droplet. It is empty if the droplet is new or has no metrics agent.
-    fn droplet_series(
+    async fn droplet_series(
         &self,
         id: DropletId,
         series: DropletSeries,
         window: Window,
-    ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
+    ) -> Result<Vec<LabelledSeries>>;
 
-    fn load_balancer_series(
+    async fn load_balancer_series(
         &self,
         id: &LoadBalancerId,
         series: LoadBalancerSeries,
         window: Window,
-    ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
+    ) -> Result<Vec<LabelledSeries>>;
 
     fn clock(&self) -> &ServerClock;
 

@@ -18,7 +18,7 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::config::When;
 use crate::control::scaling::{Change, Operation};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, LearnedLimit, Observation, TemporaryLimits};
 use crate::model::policy::Limits;
 

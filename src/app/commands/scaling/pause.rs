@@ -17,7 +17,7 @@ use crate::app::program::options::duration_within;
 use crate::app::program::session::Session;
 use crate::config::{TimeUse, When};
 use crate::control::scaling::{Change, Operation};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{Observation, Pause, elapsed, format_duration};
 use crate::model::policy::Refusal;
 

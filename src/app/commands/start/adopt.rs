@@ -16,7 +16,7 @@ use crate::app::program::json::planned;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::control::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     ClusterSpec, Droplet, Observation, Role, clone_number, elapsed, format_duration,
 };

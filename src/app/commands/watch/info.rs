@@ -12,7 +12,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::service::find_config_in_use;
 use crate::config::{Environment, Flags, ProgramConfig};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct InfoArgs {

@@ -16,7 +16,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::block_on;
 use crate::config::{self, Environment, Flags};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Role};
 use crate::simulator::Scenario;
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word, allowed};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{Droplet, DropletId, DropletStatus};
 
 const METRIC: &str = "do.droplets.cpu_utilization";

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Assumption, Detail, Word};
 use crate::control::doctor::rehearse::{Durations, Step};
 use crate::io::cloud::digitalocean::{AcceptedWrite, Client};
-use crate::io::cloud::{ActionId, DynCloud, Result};
+use crate::io::cloud::{ActionId, Cloud, Result};
 use crate::model::cluster::{DropletId, LoadBalancer, REHEARSAL_TAG};
 
 const ASSUMED_LAG: Duration = Duration::from_secs(60);

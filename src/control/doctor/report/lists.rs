@@ -8,7 +8,7 @@ use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word};
 use crate::io::cloud::digitalocean::wire;
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{Droplet, InvoiceItem, Membership, elapsed, is_reserved_tag};
 
 /// No account has this tag, or a droplet with this ID.

@@ -11,7 +11,7 @@ use super::{Assumption, Detail, Word, allowed};
 use crate::control::doctor::connections::{ConnectionPeak, has_limit};
 use crate::control::observe::metrics::form;
 use crate::io::cloud::digitalocean::ConnectionKind;
-use crate::io::cloud::{DynCloud, Window};
+use crate::io::cloud::{Cloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries,
     Responses, Timing, elapsed,

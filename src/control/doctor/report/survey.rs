@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{Assumption, Detail, Word};
 use crate::io::cloud::digitalocean::{Client, Headers, take_items};
-use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, DynCloud, Usage};
+use crate::io::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind, Usage};
 
 /// After this many requests without a response, the rest is not sent: each may take a minute.
 const MAX_UNANSWERED: usize = 3;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future;
 use tokio::time::timeout;
 
-use crate::io::cloud::{CloudError, CloudErrorKind, DropletListing, DynCloud, PoolListing};
+use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletListing, PoolListing};
 use crate::model::cluster::{Observation, PoolStatus, Resources};
 
 /// The timeout for the optional lists, so that they cannot delay the list of droplets for long.
@@ -64,7 +64,7 @@ impl fmt::Display for Gap {
 
 /// Lists the account. A part that fails stays as it is in `previous`.
 pub async fn read_account(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     previous: &Resources,
 ) -> Result<(Resources, Vec<Gap>), CloudError> {
     let (listing, balancers, pools) = future::join3(
@@ -116,7 +116,7 @@ pub async fn read_account(
 }
 
 /// Adds the history of each pool that reports an error, because only that has the reason.
-async fn read_failures(cloud: &dyn DynCloud, pools: &mut PoolListing) -> Result<(), CloudError> {
+async fn read_failures(cloud: &dyn Cloud, pools: &mut PoolListing) -> Result<(), CloudError> {
     for (id, condition) in &mut pools.conditions {
         if condition.status == PoolStatus::Error {
             condition.history = cloud.pool_changes(id).await?;

@@ -16,7 +16,7 @@ use crate::control::observe::health::Checked;
 use crate::control::observe::metrics::convert;
 use crate::control::observe::metrics::memory::MemoryTotals;
 use crate::control::observe::{Allowance, Gap, Samples};
-use crate::io::cloud::{CloudError, DynCloud, Usage, Window};
+use crate::io::cloud::{Cloud, CloudError, Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation,
     PoolChange, Resources, Responses, Role, Scope, Source, Timing, elapsed,
@@ -109,7 +109,7 @@ impl MetricBatch {
     }
 
     /// Sends all requests at once. The allowance keeps them few.
-    pub async fn fetch(self, cloud: &dyn DynCloud) -> MetricResponses {
+    pub async fn fetch(self, cloud: &dyn Cloud) -> MetricResponses {
         let responses = self.requests.into_iter().map(|request| async move {
             let result = job::fetch(cloud, &request.job).await;
             SeriesResponse { request, result }

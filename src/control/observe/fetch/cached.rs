@@ -11,7 +11,7 @@ use super::schedule::{before, decision_range, is_same_step};
 use super::unnamed_cache;
 use crate::control::observe::Observer;
 use crate::control::observe::resources::creation::CreationTime;
-use crate::io::cloud::{DynCloud, Window};
+use crate::io::cloud::{Cloud, Window};
 use crate::model::cluster::{
     DropletId, Firewall, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing,
     elapsed,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use futures::future;
 use jiff::Timestamp;
 
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     DropletId, DropletSeries, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Metric,
     Observation,
@@ -85,7 +85,7 @@ impl Fetched {
 }
 
 /// Sends the requests of a job. Fails if any of them fails, because a metric needs all its series.
-pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
+pub async fn fetch(cloud: &dyn Cloud, job: &Job) -> Result<Fetched, CloudError> {
     let mut fetched = Fetched::default();
     match job {
         Job::Droplet { id, series, window, .. } => {

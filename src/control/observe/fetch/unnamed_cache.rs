@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::job::Fetched;
 use super::schedule::before;
 use crate::control::observe::metrics::convert;
-use crate::io::cloud::{DynCloud, Window};
+use crate::io::cloud::{Cloud, Window};
 use crate::model::cluster::{LoadBalancerSeries, Metric, Observation, Sample, Series};
 
 const COMPARED_TIME: Duration = Duration::from_secs(3600);
@@ -17,7 +17,7 @@ const TOLERATED_SHARE: f64 = 0.02;
 /// Returns true if the API has the same requests for the last hour of the cache.
 pub(super) async fn is_confirmed(
     cached: &Series,
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
 ) -> bool {
     let Some(balancer) = &observation.load_balancer else { return false };

@@ -17,7 +17,7 @@ use super::Grade;
 use super::fetch::schedule::{FINE_STEPS, before};
 use super::metrics::counts::Counts;
 use super::metrics::form::{Defect, FULL_HEALTH_PERCENT};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     Droplet, DropletId, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries, Observation,
     Sample, Series, Timing, elapsed,
@@ -276,7 +276,7 @@ fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
 /// Fetches the health of these droplets at the time of the call: the request may be held back for
 /// longer than results stay recent. Droplets without a recent result are missing.
 pub async fn fetch(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     balancer: &LoadBalancer,
     droplets: &[&Droplet],
     timing: &Timing,
@@ -289,7 +289,7 @@ pub async fn fetch(
 /// Fetches the results of all droplets, as far back as an operation waits for one. `known` are
 /// droplets that the response is expected to name.
 pub async fn request(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     balancer: &LoadBalancer,
     known: &[&Droplet],
     timing: &Timing,

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Checked;
 use crate::control::observe::Observer;
-use crate::io::cloud::{DynCloud, ServerClock};
+use crate::io::cloud::{Cloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
 use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, elapsed};
 

@@ -13,7 +13,7 @@ use crate::control::observe::fetch::schedule::{self, HttpCoverage, before};
 use crate::control::observe::health::HealthChecks;
 use crate::control::observe::resources::creation;
 use crate::control::observe::{MetricSelection, Observer, PARALLEL_REQUESTS};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, Health, LoadSample, Metric, Observation, Problem, Reading, Responses,
     Sample, Scope, Stage,
@@ -442,7 +442,7 @@ impl Observer {
 }
 
 /// Runs jobs in parallel, and skips those that exceed this minute's request limit.
-async fn fetch_all(cloud: &dyn DynCloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
+async fn fetch_all(cloud: &dyn Cloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
     let requests = stream::iter(jobs.into_iter().enumerate()).map(|(position, job)| async move {
         // Waiting for the next minute would delay the decision. The job stays due.
         if cloud.usage().is_minute_full_for_metrics(job.requests()) {

@@ -15,7 +15,7 @@ use super::fetch::schedule::FINE_STEPS;
 use super::health::HealthChecks;
 use super::metrics::convert;
 use super::{Imbalance, PARALLEL_REQUESTS};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series,
     Source,
@@ -56,7 +56,7 @@ pub struct Capacity {
 
 /// Reads the traffic of this much time before an observation.
 pub(crate) async fn read_traffic(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     spec: &ClusterSpec,
     range: Duration,
@@ -95,7 +95,7 @@ pub(crate) async fn read_traffic(
 }
 
 async fn read_requests(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     balancer: &LoadBalancerId,
     windows: &[Window],
 ) -> Result<Series, CloudError> {
@@ -109,7 +109,7 @@ async fn read_requests(
 }
 
 async fn read_healthy_counts(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     balancer: &LoadBalancerId,
     observation: &Observation,
     windows: &[Window],
@@ -162,7 +162,7 @@ fn requests_job(id: &LoadBalancerId, window: Window) -> Job {
 
 /// Returns the CPU usage of a few serving droplets, by their names.
 async fn read_cpu(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     window: Window,
 ) -> Result<BTreeMap<String, Series>, CloudError> {

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::control::observe::metrics::counts::Counts;
 use crate::control::observe::metrics::form::Defect;
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{LoadBalancerSeries, Observation, Responses};
 
 /// The longest window to request. For a longer one, the API can return coarser steps.
@@ -15,7 +15,7 @@ const MAX_WINDOW: Duration = Duration::from_secs(3600);
 
 /// Returns the load balancer's responses in each `step` since a time, or none if it counts none.
 pub(crate) async fn read_recent_responses(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     since: Timestamp,
     step: Duration,

@@ -12,7 +12,7 @@ use crate::control::observe::Grade;
 use crate::control::observe::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use crate::control::observe::metrics::counts::Counts;
 use crate::control::observe::metrics::form::Defect;
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,
     Observation, Problem, Responses, Role, Sample, Series, Timing, Trial, elapsed, last,
@@ -164,7 +164,7 @@ impl CanaryReader {
     /// problem.
     pub async fn fill_in(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         observation: &mut Observation,
         spec: &ClusterSpec,
     ) -> Result<(), Unread> {
@@ -193,7 +193,7 @@ impl CanaryReader {
         Ok(())
     }
 
-    async fn read(&mut self, cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
+    async fn read(&mut self, cloud: &dyn Cloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
         let Rollout { observation, spec, .. } = *rollout;
         let now = observation.at;
         let subject = Subject {
@@ -245,7 +245,7 @@ impl CanaryReader {
     /// Returns how the canary does. If the response times could not be read, also returns that error.
     async fn compare(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         rollout: &Rollout<'_>,
     ) -> Result<(Trial, Option<CloudError>), Unread> {
         let observation = rollout.observation;
@@ -287,7 +287,7 @@ impl CanaryReader {
 
     async fn read_needed_responses(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         rollout: &Rollout<'_>,
         window: Window,
     ) -> Result<TimedCounts, Unread> {
@@ -302,7 +302,7 @@ impl CanaryReader {
     /// Returns the counts of the baseline and of a later window.
     async fn read_responses(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         rollout: &Rollout<'_>,
         window: Window,
     ) -> Result<TimedCounts, Unread> {
@@ -347,7 +347,7 @@ impl CanaryReader {
     /// Returns the responses before the release, and keeps them once they are complete.
     async fn read_baseline(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         rollout: &Rollout<'_>,
     ) -> Result<TimedCounts, Unread> {
         let step = rollout.spec.timing.metrics_step;
@@ -384,7 +384,7 @@ impl CanaryReader {
 }
 
 /// Returns true if visitors stay with their droplet, so that only new ones reach a canary.
-pub(crate) fn has_sticky_sessions(cloud: &dyn DynCloud, observation: &Observation) -> bool {
+pub(crate) fn has_sticky_sessions(cloud: &dyn Cloud, observation: &Observation) -> bool {
     let balancer = observation.load_balancer.as_ref();
     balancer.is_some_and(|balancer| cloud.has_sticky_sessions(&balancer.id))
 }
@@ -517,7 +517,7 @@ fn own_canary(observation: &Observation, spec: &ClusterSpec) -> Trial {
 
 /// Returns the responses in a window, without their times.
 pub async fn read_responses(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     window: Window,
     step: Duration,
@@ -529,7 +529,7 @@ pub async fn read_responses(
 /// Returns the requests and responses in a window. Without the requests, the responses are taken as
 /// they are.
 pub async fn read_untimed_counts(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     window: Window,
     step: Duration,
@@ -549,7 +549,7 @@ pub async fn read_untimed_counts(
 
 /// Returns the recent responses, or `None` if they are unreadable or missing despite traffic.
 pub async fn read_for_plan(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     timing: &Timing,
 ) -> Option<Vec<Responses>> {
@@ -569,7 +569,7 @@ pub async fn read_for_plan(
 
 /// Reads the counts of a window. Without the requests, the responses are taken as they are.
 async fn read_counts(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     window: Window,
     step: Duration,
@@ -595,7 +595,7 @@ async fn read_counts(
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.
 async fn read_http_series(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     series: LoadBalancerSeries,
     window: Window,
@@ -607,7 +607,7 @@ async fn read_http_series(
 }
 
 /// Reads what a rollback needs. Fails if an error leaves the health of a new droplet unknown.
-async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
+async fn read_rollback(cloud: &dyn Cloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
     let Rollout { observation, spec, .. } = *rollout;
     if let Some(balancer) = &observation.load_balancer
         && observation.replacements().any(|clone| clone.health == Health::Unknown)
@@ -619,7 +619,7 @@ async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Tr
 
 /// Returns the highest recent CPU usage of some droplets with the version to roll back to. Failing
 /// ones do too little to be a measure.
-async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f64> {
+async fn read_good_cpu(cloud: &dyn Cloud, rollout: &Rollout<'_>) -> Option<f64> {
     if rollout.outdated().is_empty() && rollout.returned_bad_base().is_none() {
         return None;
     }

@@ -11,7 +11,7 @@ use crate::control::observe::fetch::job::{self, Job, Span};
 use crate::control::observe::fetch::schedule::before;
 use crate::control::observe::health::OUTAGE_PATIENCE;
 use crate::control::observe::metrics::{convert, load};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, LoadSample, Member, Metric,
     Observation, Reading, ReleaseState, Sample, elapsed,
@@ -49,7 +49,7 @@ impl ReleaseLoadReader {
     /// this call at first. If the error lasts, the release continues without the CPU usage.
     pub async fn fill_in(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         observation: &mut Observation,
         spec: &ClusterSpec,
     ) -> Result<(), CloudError> {
@@ -131,7 +131,7 @@ impl CpuUsage {
 }
 
 async fn read(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Result<CpuUsage, CloudError> {
@@ -164,11 +164,7 @@ async fn read(
 
 /// Returns true if the oldest and the newest droplet, which represent both versions, would have
 /// plenty of spare CPU without the droplets that the release is replacing.
-async fn is_surely_calm(
-    cloud: &dyn DynCloud,
-    observation: &Observation,
-    spec: &ClusterSpec,
-) -> bool {
+async fn is_surely_calm(cloud: &dyn Cloud, observation: &Observation, spec: &ClusterSpec) -> bool {
     let now = observation.at;
     let window = Window { start: before(now, spec.timing.metrics_step * 3), end: now };
     let serving = observation.serving().count();
@@ -187,7 +183,7 @@ async fn is_surely_calm(
 }
 
 pub(crate) async fn read_cpu(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     droplet: &Droplet,
     window: Window,
 ) -> Result<Vec<Sample>, CloudError> {

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::control::observe::resources::resolve::CACHE_DURATION;
-use crate::io::cloud::{ActionStatus, DropletAction, DynCloud};
+use crate::io::cloud::{ActionStatus, Cloud, DropletAction};
 use crate::model::cluster::{DropletId, Image, Observation, elapsed};
 
 /// Remembers the last answer, so that the base droplet's actions are rarely read.
@@ -30,7 +30,7 @@ struct Question {
 impl RebuildCheck {
     /// Corrects the version of the base droplet in the record of the last release. The next release
     /// stores that.
-    pub async fn correct(&mut self, cloud: &dyn DynCloud, observation: &mut Observation) {
+    pub async fn correct(&mut self, cloud: &dyn Cloud, observation: &mut Observation) {
         let Some((question, released)) = find_question(observation) else { return };
 
         let is_known = self.last.is_some_and(|last| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::io::cloud::{ActionStatus, DropletAction, DynCloud};
+use crate::io::cloud::{ActionStatus, Cloud, DropletAction};
 use crate::model::cluster::{Observation, SnapshotRequest, elapsed};
 
 /// How long an answer counts, so that a snapshot costs one request a minute.
@@ -31,7 +31,7 @@ struct Answer {
 
 impl SnapshotCheck {
     /// Removes the requests from the observed base droplet if the newest one is over.
-    pub async fn correct(&mut self, cloud: &dyn DynCloud, observation: &mut Observation) {
+    pub async fn correct(&mut self, cloud: &dyn Cloud, observation: &mut Observation) {
         let Some(request) = observation.snapshot_request() else { return };
         if !self.is_over(request, cloud, observation.at).await {
             return;
@@ -44,7 +44,7 @@ impl SnapshotCheck {
     async fn is_over(
         &mut self,
         request: SnapshotRequest,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         now: Timestamp,
     ) -> bool {
         if request.can_start_at(now) {

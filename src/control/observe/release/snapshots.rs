@@ -3,7 +3,7 @@
 
 use futures::future;
 
-use crate::io::cloud::{CloudError, DropletListing, DynCloud, SnapshotListing};
+use crate::io::cloud::{Cloud, CloudError, DropletListing, SnapshotListing};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot};
 
@@ -17,7 +17,7 @@ pub(crate) enum SnapshotUsesError {
 }
 
 pub(crate) async fn read_snapshot_uses(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
 ) -> Result<SnapshotUses, SnapshotUsesError> {
     let (snapshots, tags, listing, pool_images) = future::try_join4(
         cloud.billed_snapshots(),
@@ -46,7 +46,7 @@ pub(crate) async fn read_snapshot_uses(
 /// Returns the snapshots that a cluster no longer needs. It sends no request if there is only the
 /// one in use.
 pub(crate) async fn read_unneeded_snapshots(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: &Observation,
     spec: &ClusterSpec,
     retention: &SnapshotRetention,

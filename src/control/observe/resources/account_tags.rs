@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
+use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::model::cluster::{ClusterSpec, Droplet, Observation, ScalingRecord, Sign, Tag, elapsed};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -53,11 +53,7 @@ impl AccountTags {
         }
     }
 
-    pub async fn read(
-        &mut self,
-        cloud: &dyn DynCloud,
-        spec: &ClusterSpec,
-    ) -> Result<(), CloudError> {
+    pub async fn read(&mut self, cloud: &dyn Cloud, spec: &ClusterSpec) -> Result<(), CloudError> {
         self.tried_at = Some(cloud.clock().now());
         self.is_known = false;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     ClusterSpec, DropletId, DropletStatus, Health, Member, Observation, Role, elapsed,
 };
@@ -38,11 +38,7 @@ pub(crate) struct CreationTime {
 impl CreationTime {
     /// Returns how long the creation of the newest clone took. Reads the actions of each clone at
     /// most once.
-    pub async fn read(
-        &mut self,
-        cloud: &dyn DynCloud,
-        observation: &Observation,
-    ) -> Option<Duration> {
+    pub async fn read(&mut self, cloud: &dyn Cloud, observation: &Observation) -> Option<Duration> {
         let newest = observation
             .members
             .iter()

@@ -11,7 +11,7 @@ use super::creation;
 use super::resolve::{self, Resolved};
 use crate::control::observe::release::canary::{self, Unread};
 use crate::control::observe::{Counts, Observer, health};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Responses, Role, Stage,
     elapsed, legacy,
@@ -289,7 +289,7 @@ impl Observer {
 
 /// Returns the droplets with the cluster's tag, and its clones without it, which are still billed.
 async fn read_droplets(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     is_large: bool,
 ) -> Result<Vec<Droplet>, CloudError> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{self, OptionFuture};
 use jiff::Timestamp;
 
-use crate::io::cloud::{Account, Cloud, CloudError, CloudErrorKind, DynCloud};
+use crate::io::cloud::{Account, Cloud, CloudError, CloudErrorKind};
 use crate::model::cluster::{
     ClusterSpec, Firewall, FirewallExtension, Image, LoadBalancer, LoadBalancerId, Observation,
     Problem, Release, Size, elapsed,
@@ -128,7 +128,7 @@ impl NameCache {
 
     pub async fn resolve(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         spec: &ClusterSpec,
     ) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();
@@ -209,7 +209,7 @@ impl NameCache {
     /// Adds the snapshot and the sizes of new clones to an observation whose release is known.
     pub async fn resolve_version(
         &mut self,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         spec: &ClusterSpec,
         observation: &mut Observation,
     ) -> Result<(), CloudError> {
@@ -241,7 +241,7 @@ impl NameCache {
     async fn set_released(
         &mut self,
         released: Vec<u64>,
-        cloud: &dyn DynCloud,
+        cloud: &dyn Cloud,
         spec: &ClusterSpec,
         observation: &mut Observation,
     ) -> Result<(), CloudError> {
@@ -300,7 +300,7 @@ impl NameCache {
 
 /// Returns the load balancer, and those that exist instead if it is missing.
 async fn find_load_balancer(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     known: Option<&LoadBalancerId>,
     name: &str,
 ) -> Result<(Found<LoadBalancer>, Vec<LoadBalancer>), CloudError> {
@@ -347,7 +347,7 @@ fn pick_load_balancer(all: &[LoadBalancer], name: &str) -> Found<LoadBalancer> {
 
 /// Returns the newest snapshot with this name, or the one with this id.
 pub async fn find_image(
-    cloud: &impl Cloud,
+    cloud: &dyn Cloud,
     name: &str,
 ) -> Result<Result<Image, Problem>, CloudError> {
     let Found { value, problem } = find_snapshot(&read_images(cloud, name, &[]).await?, name);
@@ -367,7 +367,7 @@ pub fn or_none<T>(result: Result<Vec<T>, CloudError>) -> Result<Vec<T>, CloudErr
 /// Reads the snapshots, and the other private images if one with this name or one of these ids is
 /// missing.
 async fn read_images(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     name: &str,
     ids: &[u64],
 ) -> Result<Arc<[Image]>, CloudError> {

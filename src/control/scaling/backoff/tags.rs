@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::{Effect, Ending};
 use crate::control::scaling::run::{Run, lock};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{Backoff, DropletId, FailedAttempt, FailureClass, FailureRecord, Work};
 
 /// The tags of the base droplet, with those that are only in memory.

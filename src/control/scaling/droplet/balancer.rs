@@ -9,7 +9,7 @@ use super::leave::{DetachedClones, FormerPlace, Removal};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
     Observation, elapsed, format_duration,

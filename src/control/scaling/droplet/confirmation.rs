@@ -15,7 +15,7 @@ use super::{balancer, join};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, lock};
 use crate::control::scaling::{Origin, Phase};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Membership, Motive, Observation, OperationTag,
     ScalingRecord, Timing, elapsed, parse_replaces,

@@ -5,7 +5,7 @@
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Leftover, Meanwhile};
-use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, DynCloud, NewDroplet};
+use crate::io::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, NewDroplet};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed,
     format_duration,

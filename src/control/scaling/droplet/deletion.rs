@@ -9,7 +9,7 @@ use super::{Form, TaggedClone, balancer};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, RetryPause};
-use crate::io::cloud::{CloudError, DropletAction, DynCloud};
+use crate::io::cloud::{Cloud, CloudError, DropletAction};
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
 
 /// Runs the last steps of a removal. An outdated response could hide that a person has just

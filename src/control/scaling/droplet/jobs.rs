@@ -11,7 +11,7 @@ use super::{TaggedClone, final_logs};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, OperationError};
 use crate::control::scaling::run::{DropletWork, Leftover};
-use crate::io::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
+use crate::io::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
 use crate::io::hook::{CloneCall, HookError, Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation,
@@ -217,7 +217,7 @@ pub enum DrainAnswer {
 /// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no
 /// lock: the removal checks everything again.
 pub async fn ask_if_idle(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     hooks: &dyn Hooks,
     settings: &SharedSettings,
     spec: &ClusterSpec,
@@ -337,7 +337,7 @@ fn has_timeout_long_passed(
 }
 
 async fn report_idle(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     asked: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {

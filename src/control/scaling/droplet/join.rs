@@ -11,7 +11,7 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
 };
 use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover, Meanwhile};
-use crate::io::cloud::{DynCloud, NewDroplet};
+use crate::io::cloud::{Cloud, NewDroplet};
 use crate::model::cluster::{
     Droplet, FailureClass, Member, Observation, OperationTag, Role, UNPREPARED_TAG,
 };

@@ -12,7 +12,7 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Leftover};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
     PROTECT_TAG,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use crate::control::scaling::plan::PlannedDroplet;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration,
 };

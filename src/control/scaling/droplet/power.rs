@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile};
-use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud, RebootMethod};
+use crate::io::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, elapsed, format_duration,
 };

@@ -28,7 +28,7 @@ use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use super::{Form, TaggedClone};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, Run, lock};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError, Preparation};
 use crate::model::cluster::{
     Droplet, FailureClass, OperationTag, UNPREPARED_TAG, format_duration, parse_preparation,

@@ -6,7 +6,7 @@ use crate::control::scaling::plan_text::{Outline, describe_price_change};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, host_name, release_tags};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Advice, Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
     deploying_tag, format_duration, renewing_tag, short_list,

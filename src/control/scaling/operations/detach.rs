@@ -7,7 +7,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Plan, PlanLine, release_tags};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Absence, Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
     Observation, PROTECT_TAG, Remedy, Role, Stage, TakeOut, elapsed,

@@ -24,7 +24,7 @@ use crate::control::scaling::plan::{
 use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
     Role,

@@ -4,7 +4,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::LimitReset;
 use crate::model::policy::Refusal;
 

@@ -5,7 +5,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits};
 use crate::model::policy::{Limits, Refusal};
 use crate::util::amount::plural;

@@ -4,7 +4,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{Observation, Pause};
 use crate::model::policy::{Refusal, Warnings};
 

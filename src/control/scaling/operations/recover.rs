@@ -23,7 +23,7 @@ use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Leftover, Run, StepResult};
 use crate::control::scaling::{Change, Plan};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag,
     REBOOTING_TAG, Release, Stage, UNPREPARED_TAG, elapsed, legacy, parse_replaces,

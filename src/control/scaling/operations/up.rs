@@ -17,7 +17,7 @@ use crate::control::scaling::plan::{
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch, lock};
 use crate::control::scaling::{Change, Plan, PlanLine, PlanOptions, PlanText};
-use crate::io::cloud::{ApiRequest, DynCloud, NewDroplet};
+use crate::io::cloud::{ApiRequest, Cloud, NewDroplet};
 use crate::model::cluster::{
     ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
     OperationTag, UNPREPARED_TAG, elapsed, format_duration, free_clone_names,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::droplet::outside;
 use super::{OperationState, Phase};
 use crate::control::observe::{Counts, Observer};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
     Droplet, Member, Observation, Responses, Sample, Series, Timing, elapsed,
 };

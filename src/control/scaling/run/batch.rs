@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{DropletWork, Pace, Run, lock};
 use crate::control::observe::health::{self, HealthChecks};
 use crate::control::scaling::Phase;
-use crate::io::cloud::{CloudError, DynCloud, Usage};
+use crate::io::cloud::{Cloud, CloudError, Usage};
 use crate::model::cluster::{Droplet, DropletId, LoadBalancer, Observation, ReleaseState};
 
 /// An operation on more than this number of clones counts as a batch.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::RetryPause;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Refusal};
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag,
 };

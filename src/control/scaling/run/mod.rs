@@ -35,7 +35,7 @@ use super::{
     CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
 };
 use crate::control::observe::{Observer, UnwrittenTags};
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Motive, Nonce,

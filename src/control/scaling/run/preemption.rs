@@ -23,7 +23,7 @@ use super::lease::host_name;
 use super::{DropletWork, Run, lock};
 use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::{Kind, Origin};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     DropletId, Observation, Reservation, Urgency, WaitingPerson, elapsed, parse_replaces,
 };

@@ -11,7 +11,7 @@ use super::lease::Lease;
 use super::{BackoffScope, Run};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Plan};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, Work, elapsed, legacy,
 };

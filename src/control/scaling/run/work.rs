@@ -12,7 +12,7 @@ use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
 use crate::control::observe::{Observer, ReadError};
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{Change, CloneProgress, Phase};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
 
 /// The longest time until a waiting operation notices that it has lost its lock.

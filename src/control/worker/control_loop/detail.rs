@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future;
 
 use super::state::{DetailSeries, DropletDetail, Quantity};
-use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{DropletId, DropletSeries, LabelledSeries, Unit, short_list};
 use crate::util::text::clean;
 
@@ -102,7 +102,7 @@ impl DetailSource {
 /// Fetches details of a droplet, with series of the last `range`. `before` is what was fetched
 /// earlier.
 pub async fn fetch(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     droplet: DropletId,
     range: Duration,
     before: Option<&DropletDetail>,

@@ -21,7 +21,7 @@ use crate::control::journal::JournalWriter;
 use crate::control::scaling::Nonces;
 use crate::control::worker::command::{Command, DemoCommand};
 use crate::control::worker::controller::runner::Cancellation;
-use crate::io::cloud::{Cloud, DynCloud};
+use crate::io::cloud::Cloud;
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
@@ -113,7 +113,7 @@ impl Handle {
 
 /// The resources that all tasks share.
 pub(super) struct Shared {
-    pub cloud: Arc<dyn DynCloud>,
+    pub cloud: Arc<dyn Cloud>,
     pub hooks: Arc<dyn Hooks>,
     pub settings: SharedSettings,
     pub state: watch::Sender<Arc<AppState>>,
@@ -153,7 +153,7 @@ pub fn start(
 
 /// Like [`start`], and shares the metrics with other commands.
 pub(crate) fn start_with_cache(
-    cloud: Arc<dyn DynCloud>,
+    cloud: Arc<dyn Cloud>,
     hooks: Arc<dyn Hooks>,
     settings: SharedSettings,
     setup: Setup,
@@ -234,7 +234,7 @@ fn spawn_cluster_task(
     sender
 }
 
-fn initial_app_state(cloud: &dyn DynCloud, setup: &Setup, refusal: Option<&Refusal>) -> AppState {
+fn initial_app_state(cloud: &dyn Cloud, setup: &Setup, refusal: Option<&Refusal>) -> AppState {
     let clusters = setup
         .clusters
         .iter()
@@ -255,7 +255,7 @@ fn initial_app_state(cloud: &dyn DynCloud, setup: &Setup, refusal: Option<&Refus
 }
 
 fn initial_state(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     setup: &Setup,
     cluster: &ClusterSetup,
     refusal: Option<&Refusal>,

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::control::scaling::delete_each_tag;
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem};
 use crate::model::policy::LoadDiagnosis;
 
@@ -36,7 +36,7 @@ impl LimitWriter {
         self.due = TagChange::find(diagnosis, observation, spec);
     }
 
-    pub async fn write(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) {
+    pub async fn write(&mut self, cloud: &dyn Cloud, spec: &ClusterSpec) {
         let Some(change) = self.due.take() else { return };
         if self.next_write.is_some_and(|next| change.at < next) {
             return;
@@ -72,7 +72,7 @@ impl TagChange {
         Some(Self { at: observation.at, base: observation.base?, new, outdated })
     }
 
-    async fn write(&self, cloud: &dyn DynCloud) -> Result<(), CloudError> {
+    async fn write(&self, cloud: &dyn Cloud) -> Result<(), CloudError> {
         if let Some(tag) = &self.new {
             cloud.add_tag(tag, self.base).await?;
         }

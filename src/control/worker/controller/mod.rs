@@ -32,7 +32,7 @@ use crate::control::observe::{CachedMetrics, MetricSelection, Observer, Samples}
 use crate::control::scaling::{
     Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
+use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
 use crate::model::findings::{CauseHistory, findings, other_limits};
@@ -50,7 +50,7 @@ pub struct Controller {
     pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub(super) policy: Arc<Policy>,
-    pub(super) cloud: Arc<dyn DynCloud>,
+    pub(super) cloud: Arc<dyn Cloud>,
     pub(super) observer: Observer,
     drains: Drains,
     /// What the fast path has measured, for the next evaluation.
@@ -74,7 +74,7 @@ pub struct Controller {
 impl Controller {
     /// Creates a controller whose history of metrics covers `range`.
     pub fn new(
-        cloud: Arc<dyn DynCloud>,
+        cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
         settings: SharedSettings,
         spec: Arc<ClusterSpec>,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::upkeep;
 use crate::control::observe::UnwrittenTags;
 use crate::control::scaling::{delete_each_tag, host_name};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
 use crate::model::policy::Policy;
 
@@ -24,7 +24,7 @@ pub enum Autoscaling {
 /// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before
 /// it. After an error, it is tried again with a growing delay.
 pub async fn announce(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     unwritten: &UnwrittenTags,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -49,7 +49,7 @@ pub async fn announce(
 
 /// Writes this machine's presence tags. Returns false if they were up to date.
 async fn write(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,

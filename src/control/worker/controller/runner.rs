@@ -10,7 +10,7 @@ use crate::control::observe::Observer;
 use crate::control::scaling::{
     Nonces, Operation, OperationEnd, OperationKind, Outcome, Reporter, Scaler, Steering,
 };
-use crate::io::cloud::{DynCloud, RecentRequests};
+use crate::io::cloud::{Cloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};
 use crate::model::policy::Policy;
 
@@ -35,7 +35,7 @@ pub enum Cancellation {
 
 /// Runs the operations of one cluster, and records them in the journal.
 pub struct OperationRunner {
-    pub cloud: Arc<dyn DynCloud>,
+    pub cloud: Arc<dyn Cloud>,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,

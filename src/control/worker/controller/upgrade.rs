@@ -3,7 +3,7 @@
 
 use crate::control::journal::Journal;
 use crate::control::scaling::{AdoptError, Nonces, adopt, check_adoptable};
-use crate::io::cloud::{ConsistentCloud, DynCloud};
+use crate::io::cloud::{Cloud, ConsistentCloud};
 use crate::model::cluster::{ClusterSpec, Droplet, Observation, Role, clone_number, short_list};
 
 /// What became of the clones of version `2f7c62e`.

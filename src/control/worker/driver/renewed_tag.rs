@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Driver, DriverError, unless_overdue};
 use crate::control::scaling::host_name;
 use crate::control::worker::controller::runner::OperationRunner;
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, DropletId, Nonce, Reservation, Urgency, WaitingPerson};
 use crate::model::policy::Refusal;
 
@@ -44,7 +44,7 @@ impl TagKind {
 /// Writes and renews the tag of this process.
 pub(crate) struct RenewedTag {
     kind: TagKind,
-    cloud: Arc<dyn DynCloud>,
+    cloud: Arc<dyn Cloud>,
     spec: Arc<ClusterSpec>,
     base: DropletId,
     /// The clone that is being replaced. It gets the tag too.

@@ -14,7 +14,7 @@ use crate::control::scaling::{
     ReplacementOrder, ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
     DETACHED_TAG, Droplet, DropletId, Member, Observation, PROTECT_TAG, Role,
 };

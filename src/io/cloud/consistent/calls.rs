@@ -1,6 +1,9 @@
 //! The calls of [`Cloud`]: what each write makes true, and which reads have to show it.
 
 use std::slice::from_ref;
+use std::sync::Arc;
+
+use async_trait::async_trait;
 
 use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
@@ -45,9 +48,10 @@ impl ConsistentCloud {
     }
 }
 
+#[async_trait]
 impl Cloud for ConsistentCloud {
-    fn with_log(&self, recent: &RecentRequests) -> Self {
-        self.with_client(self.cloud.with_log(recent))
+    fn with_log(&self, recent: &RecentRequests) -> Arc<dyn Cloud> {
+        Arc::new(self.with_client(self.cloud.with_log(recent)))
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {

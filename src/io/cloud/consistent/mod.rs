@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use writes::{Attempt, CONFIRMATIONS, Stamp, Writes};
 
-use super::{DynCloud, Result};
+use super::{Cloud, Result};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, DropletStatus, Timing};
 
 /// The shortest wait for an up-to-date response that is reported as a delay.
@@ -39,7 +39,7 @@ struct SharedWrites {
 /// Repeats reads until they show the writes that were made before.
 #[derive(Clone)]
 pub(crate) struct ConsistentCloud {
-    cloud: Arc<dyn DynCloud>,
+    cloud: Arc<dyn Cloud>,
     shared: Arc<SharedWrites>,
     strict_since: Option<Stamp>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct ConsistentCloud {
 impl ConsistentCloud {
     /// Returns a handle for watching. If a write disappears from responses while no read has been
     /// stale, the handle soon concludes that another machine has undone the write.
-    pub fn new(cloud: Arc<dyn DynCloud>, timing: &Timing) -> Self {
+    pub fn new(cloud: Arc<dyn Cloud>, timing: &Timing) -> Self {
         let shared =
             SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
         Self { cloud, shared: Arc::new(shared), strict_since: None }
@@ -60,12 +60,12 @@ impl ConsistentCloud {
     }
 
     /// Returns a handle with the same writes that sends its requests with another client.
-    pub fn with_client(&self, cloud: Arc<dyn DynCloud>) -> Self {
+    pub fn with_client(&self, cloud: Arc<dyn Cloud>) -> Self {
         Self { cloud, ..self.clone() }
     }
 
     /// Returns the wrapped client, which does not repeat stale reads.
-    pub fn client(&self) -> &Arc<dyn DynCloud> {
+    pub fn client(&self) -> &Arc<dyn Cloud> {
         &self.cloud
     }
 

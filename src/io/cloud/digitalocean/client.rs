@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use async_trait::async_trait;
 use futures::future;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -256,9 +257,10 @@ impl fmt::Debug for Client {
     }
 }
 
+#[async_trait]
 impl Cloud for Client {
-    fn with_log(&self, recent: &RecentRequests) -> Self {
-        Self { connection: self.connection.clone().recording_to(recent), ..self.clone() }
+    fn with_log(&self, recent: &RecentRequests) -> Arc<dyn Cloud> {
+        Arc::new(Self { connection: self.connection.clone().recording_to(recent), ..self.clone() })
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {

@@ -9,7 +9,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::session::Session;
 use crate::control::observe::{read_snapshot_uses, read_unneeded_snapshots};
 use crate::control::scaling::Plan;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::Observation;
 use crate::model::release::{Deployment, UnneededSnapshot, unused_snapshots};
 

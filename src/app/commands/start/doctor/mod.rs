@@ -36,7 +36,7 @@ use crate::control::observe::read_unneeded_snapshots;
 use crate::control::scaling::{OperationState, expired_tags};
 use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
-use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
+use crate::io::cloud::{Cloud, CloudError, CloudErrorKind};
 use crate::io::hook::{is_executable, program_name};
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::Level;

@@ -32,7 +32,7 @@ use crate::control::scaling::{
     ResponseWatch, ServerErrors, removal_requests,
 };
 use crate::control::worker::{Driver, Evaluation};
-use crate::io::cloud::{DropletAction, DynCloud};
+use crate::io::cloud::{Cloud, DropletAction};
 use crate::model::cluster::{DropletId, format_duration, round_estimate};
 use crate::util::advice;
 

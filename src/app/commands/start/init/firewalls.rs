@@ -6,7 +6,7 @@ use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{CloneIdentity, MissingScopes};
 use crate::control::setup::{Proposal, SetupError};
-use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::io::cloud::{Cloud, CloudErrorKind};
 use crate::model::cluster::FirewallExtension;
 
 impl Init<'_> {

@@ -51,7 +51,7 @@ use crate::control::setup::{
     SetupStep, Wanted, WantedCertificate, obtain_certificate,
 };
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window};
+use crate::io::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud, Window};
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, FirewallExtension, Image, LoadBalancer, Timing,

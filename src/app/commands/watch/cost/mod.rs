@@ -13,7 +13,7 @@ use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::read_unneeded_snapshots;
-use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::io::cloud::{Cloud, CloudErrorKind};
 use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation, Resources};
 use crate::model::release::UnneededSnapshot;
 use crate::util::amount::plural;

@@ -3,7 +3,7 @@
 
 use crate::app::program::console::{Style, safe};
 use crate::app::program::subject::Subject;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{InvoiceItem, Observation, short_list};
 
 /// Returns the names of the deleted droplets on the invoice that no cluster accounts for. If the

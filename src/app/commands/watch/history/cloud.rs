@@ -14,7 +14,7 @@ use crate::app::program::token_expiry::advise_renewal;
 use crate::config::{self, Config, Environment};
 use crate::control::observe::{MetricSelection, Observer};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
+use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::io::hook::{Processes, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, format_duration,

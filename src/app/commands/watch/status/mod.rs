@@ -18,7 +18,7 @@ use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::control::observe::CertificateWatch;
 use crate::control::worker::{Controller, Evaluation, Outage};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{Observation, Problem};
 
 #[derive(Debug, Clone, Default, Args)]

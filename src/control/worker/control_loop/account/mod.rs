@@ -30,7 +30,7 @@ use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
 use crate::control::worker::command::Command;
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
 use crate::model::findings::{Level, Notice, WatchedProblems};
 
@@ -76,7 +76,7 @@ impl GroupMemory {
 }
 
 pub(super) struct AccountTask {
-    cloud: Arc<dyn DynCloud>,
+    cloud: Arc<dyn Cloud>,
     publisher: watch::Sender<Arc<AppState>>,
     state: AccountOverview,
     needs_publish: bool,
@@ -105,7 +105,7 @@ pub(super) struct AccountTask {
 
 impl AccountTask {
     pub fn new(
-        cloud: Arc<dyn DynCloud>,
+        cloud: Arc<dyn Cloud>,
         publisher: watch::Sender<Arc<AppState>>,
         setup: AccountSetup,
         focus: Option<usize>,

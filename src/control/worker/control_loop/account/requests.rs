@@ -10,7 +10,7 @@ use crate::control::backtest::savings::{NoEstimate, SAVINGS_PERIOD, Savings};
 use crate::control::observe::{Interest, read_account, read_traffic};
 use crate::control::worker::control_loop::detail;
 use crate::control::worker::control_loop::state::ConnectionState;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, Metric, Observation};
 
 /// The metrics in a row of droplets.
@@ -193,7 +193,7 @@ fn is_due(at: Option<Instant>) -> bool {
 }
 
 async fn estimate_savings(
-    cloud: &dyn DynCloud,
+    cloud: &dyn Cloud,
     observation: Arc<Observation>,
     spec: &ClusterSpec,
 ) -> Result<Savings, NoEstimate> {
