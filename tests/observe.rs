@@ -230,6 +230,7 @@ async fn a_load_balancer_that_was_replaced_by_renaming_is_not_used_any_more() {
             tag: spec.tag.clone(),
             port: 80,
             health_path: "/".to_owned(),
+            certificate_id: None,
         };
         let new = world.create_balancer(&new).unwrap();
         world.rename_balancer(&old.id.0, "old");

@@ -19,9 +19,8 @@ use crate::io::cloud::{
 };
 use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
-    Size,
+    Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
 };
 
 /// The largest page size that the API allows.
@@ -371,7 +370,14 @@ impl Cloud for SimulatedCloud {
 
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         self.call("POST", "/v2/load_balancers".to_owned(), |world| {
+            let tls = world::TlsSettings {
+                certificate_id: new.certificate_id.clone(),
+                redirects_http: new.certificate_id.is_some(),
+                disables_dns_records: true,
+            };
+            world.check_tls(&tls)?;
             let id = world.create_balancer(new)?;
+            world.set_tls(&id, tls)?;
             world.balancer(&id).map(|balancer| to_load_balancer(balancer, world))
         })
         .await
@@ -537,30 +543,6 @@ impl Cloud for SimulatedCloud {
             Ok(to_series(world.balancer_series(&id.0, series, start, end)))
         })
         .await
-    }
-
-    async fn create_https_load_balancer(
-        &self,
-        new: &NewLoadBalancer,
-        _certificate_id: &str,
-    ) -> Result<LoadBalancer> {
-        self.create_load_balancer(new).await
-    }
-
-    fn counts_some_requests(&self, _id: &LoadBalancerId) -> bool {
-        false
-    }
-
-    fn has_sticky_sessions(&self, _id: &LoadBalancerId) -> bool {
-        false
-    }
-
-    fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {
-        self.world.with(|world| {
-            let Ok(balancer) = world.balancer(&id.0) else { return BalancerBilling::default() };
-            let created_at = jiff::Timestamp::from_millisecond(balancer.created_at_ms).ok();
-            BalancerBilling { created_at, is_network: balancer.is_network }
-        })
     }
 
     fn clock(&self) -> &ServerClock {

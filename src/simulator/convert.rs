@@ -108,6 +108,12 @@ pub fn to_load_balancer(balancer: &Balancer, world: &World) -> LoadBalancer {
         membership: balancer.tag.clone().map_or(Membership::ById, Membership::ByTag),
         members: balancer.members.keys().map(|id| DropletId(*id)).collect(),
         forwards_http: !balancer.is_network,
+        counts_some_requests: !balancer.is_network,
+        is_network: balancer.is_network,
+        has_sticky_sessions: false,
+        certificate_ids: world.tls_settings(&balancer.id).certificate_id.into_iter().collect(),
+        target_ports: [balancer.port].into(),
+        created_at: Some(timestamp(balancer.created_at_ms)),
         nodes: 1,
         request_timeout: Some(super::balancer::IDLE_TIMEOUT),
         health_check: Some(Box::new(HealthCheck {

@@ -18,16 +18,10 @@ pub fn observe(
         id: LoadBalancerId(spec.load_balancer.clone()),
         name: spec.load_balancer.clone(),
         status: "active".to_owned(),
-        ip: None,
-        region: String::new(),
-        vpc: None,
-        project: None,
         membership: Membership::ByTag(spec.tag.clone()),
-        health_check: None,
         forwards_http: true,
-        request_timeout: None,
         nodes: 1,
-        members: Vec::new(),
+        ..LoadBalancer::default()
     };
     let snapshot = Image {
         id: 0,

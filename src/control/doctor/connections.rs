@@ -92,12 +92,11 @@ fn only_samples(all: &[LabelledSeries]) -> Option<&[Sample]> {
 
 /// Returns true if a load balancer has this limit. Connections that it passes through encrypted do not
 /// count, and network and global load balancers have other limits.
-pub(super) fn has_limit(client: &Client, balancer: &LoadBalancer, kind: ConnectionKind) -> bool {
-    let details = client.balancer_details(&balancer.id);
-    if balancer.is_global() || details.billing.is_network {
+pub(super) fn has_limit(balancer: &LoadBalancer, kind: ConnectionKind) -> bool {
+    if balancer.is_global() || balancer.is_network {
         return false;
     }
-    kind == ConnectionKind::Open || balancer.forwards_http || !details.certificate_ids.is_empty()
+    kind == ConnectionKind::Open || balancer.forwards_http || !balancer.certificate_ids.is_empty()
 }
 
 pub(crate) async fn check_connections(
@@ -119,7 +118,7 @@ async fn check(
     kind: ConnectionKind,
     window: Window,
 ) -> Option<Diagnosis> {
-    if !has_limit(client, balancer, kind) {
+    if !has_limit(balancer, kind) {
         return None;
     }
     let read = |name| client.balancer_series_named(&balancer.id, name, window);

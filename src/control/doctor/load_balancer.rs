@@ -3,7 +3,6 @@
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
-use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Droplet, LoadBalancer, MAX_MEMBERS_BY_ID, Membership, short_list};
 use crate::model::findings::Level;
 
@@ -73,9 +72,9 @@ pub fn second_balancers(
 }
 
 /// Names a TCP check of a port that gets no requests, such as that of SSH.
-pub fn check_health_port(client: &Client, balancer: &LoadBalancer) -> Option<Diagnosis> {
+pub fn check_health_port(balancer: &LoadBalancer) -> Option<Diagnosis> {
     let check = balancer.health_check.as_deref()?;
-    let ports = client.balancer_details(&balancer.id).target_ports;
+    let ports = &balancer.target_ports;
     if check.protocol != "tcp" || ports.is_empty() || ports.contains(&check.port) {
         return None;
     }

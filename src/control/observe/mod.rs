@@ -41,7 +41,6 @@ pub(crate) use past::responses::read_recent_responses;
 pub use past::{Capacity, PastTraffic};
 pub(crate) use past::{PastLoad, read_traffic};
 use release::canary::CanaryReader;
-pub(crate) use release::canary::has_sticky_sessions;
 use release::rebuild::RebuildCheck;
 use release::snapshot_request::SnapshotCheck;
 pub(crate) use release::snapshots::{

@@ -170,11 +170,8 @@ impl<'a> Builder<'a> {
         }
 
         self.say(&format!("Creating load balancer {}", wanted.name));
-        let created = match &self.certificate_id {
-            Some(id) => self.cloud.create_https_load_balancer(wanted, id).await,
-            None => self.cloud.create_load_balancer(wanted).await,
-        };
-        match created {
+        let new = NewLoadBalancer { certificate_id: self.certificate_id.clone(), ..wanted.clone() };
+        match self.cloud.create_load_balancer(&new).await {
             Ok(balancer) => Ok(balancer),
             Err(error) if error.may_have_succeeded() => {
                 let find = || self.find_load_balancer(wanted);

@@ -421,5 +421,6 @@ fn new_balancer(
         tag: format!("{SERVING}{tag}"),
         port: wishes.port.unwrap_or(80),
         health_path: wishes.health_path.clone().unwrap_or_else(|| "/".to_owned()),
+        certificate_id: None,
     }
 }

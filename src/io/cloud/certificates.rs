@@ -1,9 +1,9 @@
-//! Certificates as a new load balancer needs them, and the requests that give it HTTPS.
+//! Certificates as a new load balancer needs them, and the request that orders one.
 
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{ApiRequest, NewLoadBalancer};
+use super::ApiRequest;
 use crate::model::cluster::covers_domain;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,19 +55,5 @@ impl ApiRequest {
     pub(crate) fn order_certificate(new: &NewCertificate) -> Self {
         let body = json!({ "name": new.name, "type": "lets_encrypt", "dns_names": new.domains });
         Self { is_idempotent: false, ..Self::post(&["certificates"], "certificate:create", body) }
-    }
-
-    /// The load balancer decrypts requests, and redirects those on port 80 to HTTPS.
-    pub(crate) fn create_https_load_balancer(new: &NewLoadBalancer, certificate_id: &str) -> Self {
-        let mut body = new.to_json();
-        body["redirect_http_to_https"] = json!(true);
-        if let Some(rules) = body["forwarding_rules"].as_array_mut() {
-            rules.push(json!({
-                "entry_protocol": "https", "entry_port": 443,
-                "target_protocol": "http", "target_port": new.port,
-                "certificate_id": certificate_id,
-            }));
-        }
-        Self { body: Some(body), ..Self::create_load_balancer(new) }
     }
 }

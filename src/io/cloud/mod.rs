@@ -37,9 +37,8 @@ pub use types::{
 pub use types::{DropletListing, PoolListing, RebootMethod, SnapshotListing};
 
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
-    Size,
+    Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
 };
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs
@@ -125,26 +124,9 @@ pub trait Cloud: Send + Sync + 'static {
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer>;
 
-    /// Returns how a load balancer that has been read is billed, as far as that is known.
-    fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling;
-
-    /// Returns true if a load balancer that has been read counts some requests of visitors, even if
-    /// others pass through it encrypted.
-    fn counts_some_requests(&self, id: &LoadBalancerId) -> bool;
-
-    /// Returns true if a load balancer that has been read keeps each visitor on one droplet.
-    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool;
-
     /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may
     /// exist: search for its name.
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer>;
-
-    /// Like [`Self::create_load_balancer`], with HTTPS on port 443.
-    async fn create_https_load_balancer(
-        &self,
-        new: &NewLoadBalancer,
-        certificate_id: &str,
-    ) -> Result<LoadBalancer>;
 
     /// Adds droplets to a load balancer. Succeeds if they are already there.
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()>;

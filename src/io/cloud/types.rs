@@ -121,6 +121,9 @@ pub struct NewLoadBalancer {
     pub port: u16,
     /// The path that the health check requests.
     pub health_path: String,
+    /// With a certificate, it decrypts requests on port 443, and redirects those on port 80.
+    #[serde(skip)]
+    pub certificate_id: Option<String>,
 }
 
 impl NewLoadBalancer {
@@ -139,6 +142,16 @@ impl NewLoadBalancer {
         });
         if let Some(vpc) = &self.vpc {
             body["vpc_uuid"] = json!(vpc);
+        }
+        if let Some(certificate_id) = &self.certificate_id
+            && let Some(rules) = body["forwarding_rules"].as_array_mut()
+        {
+            rules.push(json!({
+                "entry_protocol": "https", "entry_port": 443,
+                "target_protocol": "http", "target_port": port,
+                "certificate_id": certificate_id,
+            }));
+            body["redirect_http_to_https"] = json!(true);
         }
         body
     }

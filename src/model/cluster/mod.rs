@@ -33,7 +33,6 @@ pub use account::pool::{Pool, PoolEvent};
 pub(crate) use account::pool::{PoolCondition, PoolStatus, quote_reason, quote_untrusted};
 pub(crate) use activity::{Addition, time_to_show_addition};
 pub(crate) use arrival::{Arrival, Handover};
-pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
 pub use finishing::StuckDrain;

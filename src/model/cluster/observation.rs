@@ -134,6 +134,11 @@ impl Observation {
         if requests > 3 { usual.max(Duration::from_secs((requests * 7).min(45))) } else { usual }
     }
 
+    /// Returns true if visitors stay with their droplet, so that only new ones reach a canary.
+    pub(crate) fn has_sticky_sessions(&self) -> bool {
+        self.load_balancer.as_ref().is_some_and(|balancer| balancer.has_sticky_sessions)
+    }
+
     /// An observation without any droplet.
     pub fn empty(at: Timestamp) -> Self {
         Self {

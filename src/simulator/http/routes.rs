@@ -268,6 +268,7 @@ fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response
         .and_then(Value::as_u64)
         .and_then(|port| u16::try_from(port).ok());
     let health_path = request.body.pointer("/health_check/path").and_then(Value::as_str);
+    let tls = certificates::tls_settings(request);
     let new = NewLoadBalancer {
         name: request.text("name")?.to_owned(),
         region: request.text("region")?.to_owned(),
@@ -275,9 +276,9 @@ fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response
         tag: request.text("tag")?.to_owned(),
         port: port.ok_or_else(|| ApiError::unprocessable("forwarding_rules is invalid"))?,
         health_path: health_path.unwrap_or("/").to_owned(),
+        certificate_id: tls.certificate_id.clone(),
     };
 
-    let tls = certificates::tls_settings(request);
     world.check_tls(&tls)?;
     let id = world.create_balancer(&new)?;
     world.set_tls(&id, tls)?;

@@ -137,6 +137,7 @@ async fn the_parts_of_a_new_cluster_are_equal() {
         tag: "web".to_owned(),
         port: 8080,
         health_path: "/health".to_owned(),
+        certificate_id: None,
     };
     let made = both.http.create_load_balancer(&new).await.unwrap();
     assert_eq!(

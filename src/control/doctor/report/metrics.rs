@@ -271,7 +271,7 @@ async fn check_connections(
         }
     };
     let client = survey.client;
-    let Some(balancer) = balancer.filter(|balancer| has_limit(client, balancer, kind)) else {
+    let Some(balancer) = balancer.filter(|balancer| has_limit(balancer, kind)) else {
         return Assumption::new(id, text, None);
     };
 

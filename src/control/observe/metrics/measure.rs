@@ -209,7 +209,7 @@ impl Observer {
         }
 
         let are_metrics_needed = !self.essential_http_metrics().is_empty();
-        if are_metrics_needed && self.cloud.counts_some_requests(&balancer.id) {
+        if are_metrics_needed && balancer.counts_some_requests {
             return HttpCoverage::Partial;
         }
         HttpCoverage::None

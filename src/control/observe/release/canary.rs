@@ -383,12 +383,6 @@ impl CanaryReader {
     }
 }
 
-/// Returns true if visitors stay with their droplet, so that only new ones reach a canary.
-pub(crate) fn has_sticky_sessions(cloud: &dyn Cloud, observation: &Observation) -> bool {
-    let balancer = observation.load_balancer.as_ref();
-    balancer.is_some_and(|balancer| cloud.has_sticky_sessions(&balancer.id))
-}
-
 fn clones_with_target<'a>(rollout: &Rollout<'a>) -> Vec<&'a Droplet> {
     rollout
         .observation

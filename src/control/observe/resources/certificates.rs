@@ -45,10 +45,10 @@ impl KnownCertificate {
 }
 
 impl CertificateWatch {
-    /// Reads what is due. The client has just read the load balancer of the observation.
+    /// Reads those certificates of the observation's load balancer that are due.
     pub async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<Notice> {
         let ids = match &observation.load_balancer {
-            Some(balancer) => client.balancer_details(&balancer.id).certificate_ids,
+            Some(balancer) => balancer.certificate_ids.clone(),
             None => BTreeSet::new(),
         };
         self.known.retain(|id, _| ids.contains(id));

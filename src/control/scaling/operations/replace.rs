@@ -6,7 +6,6 @@ use futures::future;
 
 use super::down::removal_requests;
 use super::up::{Addition, addition_requests, droplet_from, firewall_requests, unused_names};
-use crate::control::observe::has_sticky_sessions;
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
@@ -331,7 +330,7 @@ impl Run {
     }
 
     async fn find_caveats(&self, rollout: &Rollout<'_>) -> Caveats {
-        let mut caveats = rollout.caveats(has_sticky_sessions(&*self.cloud, rollout.observation));
+        let mut caveats = rollout.caveats(rollout.observation.has_sticky_sessions());
         caveats.are_errors_unanswered |= self.are_errors_unanswered().await;
         if let Some(sum) = self.reader.lock().await.observer.doubted_release_responses() {
             caveats.note_errors(&sum);

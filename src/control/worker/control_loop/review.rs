@@ -9,9 +9,7 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 
 use super::state::{AppState, ClusterState};
-use crate::control::observe::{
-    CertificateWatch, SnapshotUsesError, has_sticky_sessions, read_snapshot_uses,
-};
+use crate::control::observe::{CertificateWatch, SnapshotUsesError, read_snapshot_uses};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Observation, elapsed};
@@ -103,7 +101,7 @@ impl Reviewer {
         }
         self.refreshed_at = Some(observation.at);
 
-        self.review.has_sticky_sessions = has_sticky_sessions(client, observation);
+        self.review.has_sticky_sessions = observation.has_sticky_sessions();
         self.review.certificates = self.certificates.check(client, observation).await;
         let retention = settings.map(|settings| settings.of(&cluster.spec.name).snapshots);
         match retention {

@@ -13,9 +13,8 @@ use crate::io::cloud::{
     Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image,
-    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool,
-    PoolChange, PoolEvent, Size,
+    Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries,
+    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
 };
 
 fn one<T>(response: Option<&T>) -> &[T] {
@@ -172,16 +171,6 @@ impl Cloud for ConsistentCloud {
         Ok(balancer)
     }
 
-    async fn create_https_load_balancer(
-        &self,
-        new: &NewLoadBalancer,
-        certificate_id: &str,
-    ) -> Result<LoadBalancer> {
-        let balancer = self.cloud.create_https_load_balancer(new, certificate_id).await?;
-        self.record([Fact::Balancer(balancer.id.clone())]);
-        Ok(balancer)
-    }
-
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
         let is_listed = true;
         self.write(members(id, droplets, is_listed), self.cloud.attach(id, droplets)).await
@@ -218,18 +207,6 @@ impl Cloud for ConsistentCloud {
 
     async fn team_name(&self) -> Result<Option<String>> {
         self.cloud.team_name().await
-    }
-
-    fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {
-        self.cloud.load_balancer_billing(id)
-    }
-
-    fn counts_some_requests(&self, id: &LoadBalancerId) -> bool {
-        self.cloud.counts_some_requests(id)
-    }
-
-    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool {
-        self.cloud.has_sticky_sessions(id)
     }
 
     async fn private_images(&self) -> Result<Vec<Image>> {

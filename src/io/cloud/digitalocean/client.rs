@@ -1,8 +1,8 @@
 //! The calls of [`Cloud`] as requests to the API.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future;
@@ -21,9 +21,9 @@ use crate::io::cloud::{
     SnapshotListing, SshKey, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Certificate, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange,
-    PoolCondition, PoolEvent, PoolStatus, Size,
+    Certificate, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries,
+    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolCondition, PoolEvent,
+    PoolStatus, Size,
 };
 
 /// The largest page size that the API allows.
@@ -35,14 +35,12 @@ pub(super) const BALANCERS_PER_PAGE: u32 = 50;
 #[derive(Clone)]
 pub struct Client {
     pub(super) connection: Connection,
-    /// The details of the load balancers as they were last read.
-    balancers: Arc<Mutex<BTreeMap<LoadBalancerId, wire::BalancerDetails>>>,
 }
 
 impl Client {
     /// Creates a client without sending a request. Fails if the token has invalid characters.
     pub fn new(options: ClientOptions) -> Result<Self> {
-        Ok(Self { connection: Connection::new(options)?, balancers: Arc::default() })
+        Ok(Self { connection: Connection::new(options)? })
     }
 
     /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are
@@ -140,23 +138,6 @@ impl Client {
             _ => Err(format!("it has no {key}")),
         };
         item.map_err(|message| self.connection.invalid_response(&request, status, &message))
-    }
-
-    fn remember(&self, (balancer, details): (LoadBalancer, wire::BalancerDetails)) -> LoadBalancer {
-        self.balancers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(balancer.id.clone(), details);
-        balancer
-    }
-
-    pub(crate) fn balancer_details(&self, id: &LoadBalancerId) -> wire::BalancerDetails {
-        self.balancers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(id)
-            .cloned()
-            .unwrap_or_default()
     }
 
     pub(crate) async fn certificate(&self, id: &str) -> Result<Certificate> {
@@ -260,7 +241,7 @@ impl fmt::Debug for Client {
 #[async_trait]
 impl Cloud for Client {
     fn with_log(&self, recent: &RecentRequests) -> Arc<dyn Cloud> {
-        Arc::new(Self { connection: self.connection.clone().recording_to(recent), ..self.clone() })
+        Arc::new(Self { connection: self.connection.clone().recording_to(recent) })
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
@@ -357,41 +338,17 @@ impl Cloud for Client {
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         let request = ApiRequest::get(&["load_balancers"], "load_balancer:read");
-        let all = self
-            .list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE)
-            .await?;
-        Ok(all.into_iter().map(|balancer| self.remember(balancer)).collect())
+        self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
         let request = ApiRequest::get(&["load_balancers", &id.0], "load_balancer:read");
-        Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
-    }
-
-    fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling {
-        self.balancer_details(id).billing
-    }
-
-    fn counts_some_requests(&self, id: &LoadBalancerId) -> bool {
-        self.balancer_details(id).counts_some_requests
-    }
-
-    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool {
-        self.balancer_details(id).has_sticky_sessions
+        self.one::<wire::LoadBalancer, _>(request, "load_balancer").await
     }
 
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         let request = ApiRequest::create_load_balancer(new);
-        Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
-    }
-
-    async fn create_https_load_balancer(
-        &self,
-        new: &NewLoadBalancer,
-        certificate_id: &str,
-    ) -> Result<LoadBalancer> {
-        let request = ApiRequest::create_https_load_balancer(new, certificate_id);
-        Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+        self.one::<wire::LoadBalancer, _>(request, "load_balancer").await
     }
 
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {

@@ -37,8 +37,8 @@ impl Client {
     /// token may lack the optional scope for reading certificates.
     async fn certificate_names(&self, balancer: &LoadBalancer) -> Vec<String> {
         let mut names = Vec::new();
-        for id in self.balancer_details(&balancer.id).certificate_ids {
-            match self.account_certificate(&id).await {
+        for id in &balancer.certificate_ids {
+            match self.account_certificate(id).await {
                 Ok(certificate) if !certificate.domains.is_empty() => {
                     names.extend(certificate.domains);
                 }

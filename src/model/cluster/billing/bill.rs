@@ -9,29 +9,19 @@ use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, LoadBalancer, LoadBalancerId, Observation, Price,
-    clone_number, elapsed,
+    ClusterSpec, Droplet, DropletId, LoadBalancer, Observation, Price, clone_number, elapsed,
 };
 
 /// The prices of each node of a regional load balancer. The API does not tell them.
 const HTTP_NODE: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
 const NETWORK_NODE: Price = Price { hourly: 15.0 / 672.0, monthly: 15.0 };
 
-/// What the cost of a load balancer depends on, besides its nodes.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, Default)]
-pub struct BalancerBilling {
-    pub(crate) created_at: Option<Timestamp>,
-    /// An HTTP load balancer that only forwards TCP is not a network load balancer.
-    pub(crate) is_network: bool,
-}
-
 impl LoadBalancer {
-    pub(crate) fn price(&self, billing: BalancerBilling) -> Option<Price> {
+    pub(crate) fn price(&self) -> Option<Price> {
         if self.is_global() {
             return None;
         }
-        let node = if billing.is_network { NETWORK_NODE } else { HTTP_NODE };
+        let node = if self.is_network { NETWORK_NODE } else { HTTP_NODE };
         let nodes = f64::from(self.nodes);
         Some(Price { hourly: node.hourly * nodes, monthly: node.monthly * nodes })
     }
@@ -135,13 +125,9 @@ impl<'a> Month<'a> {
         self.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), price)
     }
 
-    fn charge_balancer(
-        &self,
-        balancer: &LoadBalancer,
-        billing: BalancerBilling,
-    ) -> Option<BillPart> {
-        let price = balancer.price(billing)?;
-        self.charge(|item| item.is_for(balancer), billing.created_at, price)
+    fn charge_balancer(&self, balancer: &LoadBalancer) -> Option<BillPart> {
+        let price = balancer.price()?;
+        self.charge(|item| item.is_for(balancer), balancer.created_at, price)
     }
 
     /// Returns what a resource costs until now and until the end of the month.
@@ -175,33 +161,14 @@ impl<'a> Month<'a> {
 
 impl Bill {
     /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are
-    /// missing. The load balancer is assumed to be older than the month, and not a network load
-    /// balancer.
+    /// missing.
     pub fn new(
         observation: &Observation,
         spec: &ClusterSpec,
         invoice: Option<&[InvoiceItem]>,
     ) -> Self {
-        let billing =
-            BalancerBilling { created_at: Some(Timestamp::UNIX_EPOCH), is_network: false };
-        Self::calculate(observation, spec, invoice, |_| billing)
-    }
-
-    /// Like [`Self::new`], with a function that returns how the load balancer is billed.
-    pub(crate) fn calculate(
-        observation: &Observation,
-        spec: &ClusterSpec,
-        invoice: Option<&[InvoiceItem]>,
-        billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
-    ) -> Self {
         let was_member = |item: &InvoiceItem| item.was_member(spec);
-        Self::of_resources(
-            observation,
-            observation.load_balancer.as_slice(),
-            invoice,
-            was_member,
-            billing,
-        )
+        Self::of_resources(observation, observation.load_balancer.as_slice(), invoice, was_member)
     }
 
     /// Returns the bill for all droplets and load balancers of an account. Other products are
@@ -210,15 +177,9 @@ impl Bill {
         observation: &Observation,
         balancers: &[LoadBalancer],
         invoice: Option<&[InvoiceItem]>,
-        billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
     ) -> Self {
-        let bill = Self::of_resources(
-            observation,
-            balancers,
-            invoice,
-            |item| item.droplet.is_some(),
-            billing,
-        );
+        let bill =
+            Self::of_resources(observation, balancers, invoice, |item| item.droplet.is_some());
         Self { is_complete: false, ..bill }
     }
 
@@ -262,7 +223,6 @@ impl Bill {
         balancers: &[LoadBalancer],
         invoice: Option<&[InvoiceItem]>,
         was_member: impl Fn(&InvoiceItem) -> bool,
-        billing: impl Fn(&LoadBalancerId) -> BalancerBilling,
     ) -> Self {
         let month = Month::containing(observation.at, invoice.unwrap_or_default());
         let existing: Vec<_> = observation
@@ -271,10 +231,8 @@ impl Bill {
             .map(|member| month.charge_droplet(&member.droplet))
             .collect();
         let deleted = deleted(month.invoice, observation, was_member);
-        let balancer_costs: Vec<_> = balancers
-            .iter()
-            .map(|balancer| month.charge_balancer(balancer, billing(&balancer.id)))
-            .collect();
+        let balancer_costs: Vec<_> =
+            balancers.iter().map(|balancer| month.charge_balancer(balancer)).collect();
 
         let has_invoice = invoice.is_some();
         let has_balancer = balancer_costs.iter().any(Option::is_some);
@@ -376,7 +334,10 @@ mod tests {
     #[test]
     fn the_invoice_knows_deleted_clones() {
         let mut observation = observation("2026-11-16T12:00:00Z");
-        observation.load_balancer = Some(LoadBalancer::example(Membership::ById));
+        observation.load_balancer = Some(LoadBalancer {
+            created_at: Some(Timestamp::UNIX_EPOCH),
+            ..LoadBalancer::example(Membership::ById)
+        });
         let item = |droplet: Option<u64>, description: &str, amount| InvoiceItem {
             droplet: droplet.map(DropletId),
             uuid: droplet.is_none().then(|| "lb-1".to_owned()),

@@ -1,7 +1,9 @@
 //! The load balancer of a cluster.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::model::cluster::{Droplet, DropletId, DropletStatus};
@@ -11,7 +13,7 @@ use crate::util::advice;
 pub const MAX_MEMBERS_BY_ID: usize = 10;
 
 /// The API's id of a load balancer, a UUID.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct LoadBalancerId(pub String);
 
@@ -22,10 +24,11 @@ impl fmt::Display for LoadBalancerId {
 }
 
 /// The way a load balancer selects its droplets.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Membership {
     /// Droplets are added and removed by id.
+    #[default]
     ById,
     /// All droplets with this tag belong to it. The API rejects ids.
     ByTag(String),
@@ -79,7 +82,8 @@ pub enum Health {
     Unknown,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are separate facts of the API")]
 pub struct LoadBalancer {
     pub id: LoadBalancerId,
     pub name: String,
@@ -100,6 +104,24 @@ pub struct LoadBalancer {
     /// Whether it forwards HTTP. One that only forwards TCP or UDP cannot measure requests and
     /// response times.
     pub forwards_http: bool,
+    /// Whether it counts some requests of visitors, even if others pass through it encrypted.
+    #[serde(skip)]
+    pub counts_some_requests: bool,
+    /// Whether it is a network load balancer. An HTTP load balancer that only forwards TCP is not.
+    #[serde(skip)]
+    pub is_network: bool,
+    /// Whether it keeps each visitor on one droplet.
+    #[serde(skip)]
+    pub has_sticky_sessions: bool,
+    /// The IDs of its certificates. One from Let's Encrypt gets a new ID with each renewal.
+    #[serde(skip)]
+    pub certificate_ids: BTreeSet<String>,
+    /// The ports of the droplets to which its rules forward requests. Empty if unknown.
+    #[serde(skip)]
+    pub target_ports: BTreeSet<u16>,
+    /// The time of its creation, if known.
+    #[serde(skip)]
+    pub created_at: Option<Timestamp>,
     /// How long it lets a request take, if known.
     #[serde(skip)]
     pub request_timeout: Option<std::time::Duration>,
@@ -121,16 +143,11 @@ impl LoadBalancer {
             id: LoadBalancerId("lb-1".to_owned()),
             name: "web-lb".to_owned(),
             status: "active".to_owned(),
-            ip: None,
             region: "nyc3".to_owned(),
-            vpc: None,
-            project: None,
             membership,
-            health_check: None,
             forwards_http: true,
-            request_timeout: None,
             nodes: 1,
-            members: Vec::new(),
+            ..Self::default()
         }
     }
 

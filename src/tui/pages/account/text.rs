@@ -72,7 +72,7 @@ fn inventory(context: &Context) -> Option<Line<'static>> {
     let balancers = &account.resources.balancers;
     if !balancers.is_empty() {
         let count = plural(balancers.len(), "load balancer");
-        let cost = Cost::sum(balancers.iter().map(|balancer| account.balancer_price(balancer)));
+        let cost = Cost::sum(balancers.iter().map(LoadBalancer::price));
         text = format!("{text}, and {count} for {}/mo", monthly(&cost));
     }
 
@@ -148,7 +148,7 @@ fn describe_droplets(context: &Context, group: &Group) -> Option<String> {
     let listed = group.listed.len();
     let all = group.members.len();
     if listed == 0 && all == 0 {
-        return describe_empty(context, group);
+        return describe_empty(group);
     }
 
     let account = context.state.account.as_ref();
@@ -170,7 +170,7 @@ fn describe_kind(context: &Context, group: &Group) -> String {
 }
 
 /// Describes a group without any listed droplet. A global load balancer needs none.
-fn describe_empty(context: &Context, group: &Group) -> Option<String> {
+fn describe_empty(group: &Group) -> Option<String> {
     let unlisted = match &group.balancer {
         Some(balancer) => balancer.members.len(),
         None => group.pool().map_or(0, |pool| pool.members.len()),
@@ -180,6 +180,6 @@ fn describe_empty(context: &Context, group: &Group) -> Option<String> {
     }
 
     let Some(balancer) = &group.balancer else { return Some("no droplets".to_owned()) };
-    let price = context.state.account.as_ref()?.balancer_price(balancer)?;
+    let price = balancer.price()?;
     Some(format!("no droplets, and still billed ({}/mo)", dollars(price.monthly)))
 }

@@ -11,7 +11,7 @@ use crate::app::commands::text::{Cell, TextTable, colored, or_unknown, plain};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
-use crate::control::observe::{has_sticky_sessions, read_recent_responses};
+use crate::control::observe::read_recent_responses;
 use crate::io::logs::{
     Caveat, Collector, Digest, LineRules, LogQuery, Notices, ParsedBatch, SummaryReader,
 };
@@ -63,7 +63,7 @@ pub async fn run(
     let ((mut digest, until), responses) =
         join(read(collector, &query, observation), read_responses).await;
 
-    let is_sticky = has_sticky_sessions(subject.client(), observation);
+    let is_sticky = observation.has_sticky_sessions();
     let mut expected = Expected::default();
     if query.grep.is_empty() {
         let steps = responses.as_deref().unwrap_or_default();

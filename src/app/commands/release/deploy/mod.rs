@@ -21,7 +21,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
-use crate::control::observe::{find_image, has_sticky_sessions};
+use crate::control::observe::find_image;
 use crate::control::scaling::{Change, ConfirmedRelease, Plan};
 use crate::control::worker::{Controller, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Image, Observation};
@@ -374,7 +374,7 @@ impl DeployCommand<'_> {
         let policy = self.session.policy().in_force(observation);
         let change = Change::Deploy(deployment.clone());
         let mut plan = change.plan(observation, self.session.spec(), &policy, CONFIRMED)?;
-        if has_sticky_sessions(&*self.session.client, observation) {
+        if observation.has_sticky_sessions() {
             plan.warn_of_sticky_sessions();
         }
         Ok(plan)

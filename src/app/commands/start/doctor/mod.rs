@@ -480,7 +480,7 @@ async fn check_account(
     found.extend(check_certificates(client, observation).await);
     found.extend(check_connections(client, observation).await);
     if let Some(balancer) = &observation.load_balancer {
-        found.extend(check_health_port(client, balancer));
+        found.extend(check_health_port(balancer));
     }
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));

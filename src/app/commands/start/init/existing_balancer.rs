@@ -52,7 +52,7 @@ impl Init<'_> {
     ) {
         let droplets: Vec<_> = [&proposal.base].into_iter().chain(&proposal.others).collect();
         let mut notes = second_balancers(own, &inventory.load_balancers, &droplets, &proposal.tag);
-        notes.extend(check_health_port(&self.client, own));
+        notes.extend(check_health_port(own));
         for note in notes {
             let text =
                 format!("{}. {} {}", capitalize(&note.problem), note.consequence, note.solution);

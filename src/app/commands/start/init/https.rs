@@ -206,8 +206,7 @@ impl Init<'_> {
         domains: Vec<String>,
     ) -> Https {
         let name = &balancer.name;
-        let certificate_ids = self.client.balancer_details(&balancer.id).certificate_ids;
-        for id in &certificate_ids {
+        for id in &balancer.certificate_ids {
             match self.client.account_certificate(id).await {
                 Ok(certificate) if self.is_wanted(&certificate, &domains) => {
                     return Https::with(certificate, domains);
@@ -229,7 +228,7 @@ impl Init<'_> {
                 Some(certificate) => format!("{certificate:?} for your domains"),
                 None => format!("for {}", domains.join(" and ")),
             };
-            let change = if certificate_ids.is_empty() {
+            let change = if balancer.certificate_ids.is_empty() {
                 "add an HTTPS rule with"
             } else {
                 "give its HTTPS rule"

@@ -51,7 +51,7 @@ use crate::control::setup::{
     SetupStep, Wanted, WantedCertificate, obtain_certificate,
 };
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
-use crate::io::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud, Window};
+use crate::io::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud, NewLoadBalancer, Window};
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, FirewallExtension, Image, LoadBalancer, Timing,
@@ -134,7 +134,9 @@ impl SetupPlan {
         for step in self.steps() {
             match (step, certificate_id) {
                 (SetupStep::CreateLoadBalancer(new), Some(id)) => {
-                    requests.push(ApiRequest::create_https_load_balancer(new, id));
+                    let new =
+                        NewLoadBalancer { certificate_id: Some(id.to_owned()), ..(*new).clone() };
+                    requests.push(ApiRequest::create_load_balancer(&new));
                 }
                 _ => requests.extend(step.requests()),
             }

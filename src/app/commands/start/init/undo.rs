@@ -15,7 +15,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{ClusterSpec, Image, Observation, Price, Version};
+use crate::model::cluster::{ClusterSpec, Image, LoadBalancer, Observation, Version};
 use crate::util::amount::plural;
 
 impl From<UndoError> for Failure {
@@ -32,11 +32,8 @@ impl From<UndoError> for Failure {
 pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let spec = session.spec();
     let removal = plan(args, session, console).await?;
-    let balancer = removal.observation.load_balancer.as_ref();
-    let balancer_price = balancer
-        .and_then(|balancer| balancer.price(session.client.balancer_details(&balancer.id).billing));
     if console.format == OutputFormat::Text {
-        let lines = describe_plan(&removal, spec, balancer_price);
+        let lines = describe_plan(&removal, spec);
         let text: String = lines.iter().map(|line| safe(line, console.style) + "\n").collect();
         console.print(&text)?;
     }
@@ -52,7 +49,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
 
     let message = describe_result(tags.len(), session);
     console.show(
-        || document(&message, &removal, spec, balancer_price),
+        || document(&message, &removal, spec),
         || format!("{}\n", safe(&message, console.style)),
     )?;
     Ok(Exit::Done)
@@ -84,11 +81,7 @@ async fn plan(args: &InitArgs, session: &Session, console: Console) -> Result<Ta
     Ok(removal)
 }
 
-fn describe_plan(
-    removal: &TagRemoval,
-    spec: &ClusterSpec,
-    balancer_price: Option<Price>,
-) -> Vec<String> {
+fn describe_plan(removal: &TagRemoval, spec: &ClusterSpec) -> Vec<String> {
     let TagRemoval { removed, kept, observation, .. } = removal;
     let mut lines: Vec<String> = removed.iter().map(|tag| format!("Remove {tag}")).collect();
     lines.extend(kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
@@ -97,7 +90,7 @@ fn describe_plan(
         let name = observation.image_name(image);
         lines.push(format!("The version in use is {name} (image {image}, {size})."));
     }
-    lines.extend(describe_rest(observation, spec, balancer_price));
+    lines.extend(describe_rest(observation, spec));
     lines
 }
 
@@ -113,17 +106,13 @@ fn describe_result(removed_tags: usize, session: &Session) -> String {
     message
 }
 
-fn document(
-    message: &str,
-    removal: &TagRemoval,
-    spec: &ClusterSpec,
-    balancer_price: Option<Price>,
-) -> Value {
+fn document(message: &str, removal: &TagRemoval, spec: &ClusterSpec) -> Value {
     let kept: Vec<Value> = removal
         .kept
         .iter()
         .map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() }))
         .collect();
+    let balancer_price = removal.observation.load_balancer.as_ref().and_then(LoadBalancer::price);
     let monthly = json!({
         "droplets": removal.observation.cost().monthly,
         "load_balancer": balancer_price.map(|price| price.monthly),
@@ -139,11 +128,7 @@ fn document(
 }
 
 /// Says what stays, and what it costs.
-fn describe_rest(
-    observation: &Observation,
-    spec: &ClusterSpec,
-    balancer_price: Option<Price>,
-) -> Vec<String> {
+fn describe_rest(observation: &Observation, spec: &ClusterSpec) -> Vec<String> {
     let droplets = plural(observation.count(), "droplet");
     let mut lines = vec![
         "These stay, and go on costing:".to_owned(),
@@ -151,7 +136,7 @@ fn describe_rest(
     ];
 
     if let Some(balancer) = &observation.load_balancer {
-        let price = text::price(balancer_price);
+        let price = text::price(balancer.price());
         lines.push(format!("  the load balancer {}: {price}", balancer.name));
     }
     for image in observation.snapshots.iter() {

@@ -85,12 +85,11 @@ fn calculate(
     account: Option<&Resources>,
     invoice: Option<&[InvoiceItem]>,
 ) -> Bill {
-    let billing = |id: &_| subject.client().load_balancer_billing(id);
     if let Some(account) = account {
-        return Bill::of_account(observation, &account.balancers, invoice, billing);
+        return Bill::of_account(observation, &account.balancers, invoice);
     }
 
-    let bill = Bill::calculate(observation, subject.spec(), invoice, billing);
+    let bill = Bill::new(observation, subject.spec(), invoice);
     match subject {
         Subject::Cluster(_) => bill,
         // Nothing tells which group a deleted droplet was in.

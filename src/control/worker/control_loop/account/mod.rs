@@ -257,9 +257,6 @@ impl AccountTask {
         self.next_listing = Some(Instant::now() + interval);
         self.outage.end(resources.at);
 
-        let ids = resources.balancers.iter().map(|balancer| &balancer.id);
-        self.state.balancer_billing =
-            ids.map(|id| (id.clone(), self.cloud.load_balancer_billing(id))).collect();
         self.state.resources = Arc::new(resources);
         self.listing_gaps = gaps;
         self.regroup();

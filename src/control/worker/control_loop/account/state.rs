@@ -7,10 +7,7 @@ use std::time::Duration;
 use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::observe::Gap;
 use crate::control::worker::control_loop::state::ClusterState;
-use crate::model::cluster::{
-    BalancerBilling, ClusterSpec, Group, GroupId, LoadBalancer, LoadBalancerId, Price, Resources,
-    Timing,
-};
+use crate::model::cluster::{ClusterSpec, Group, GroupId, Resources, Timing};
 use crate::model::policy::Policy;
 
 /// The settings for watching an account.
@@ -41,7 +38,6 @@ pub struct AccountOverview {
     pub(crate) team: Option<String>,
     /// Reasons why this may not be the account that the user expects.
     pub(crate) warnings: Vec<String>,
-    pub(super) balancer_billing: BTreeMap<LoadBalancerId, BalancerBilling>,
 }
 
 impl AccountOverview {
@@ -59,16 +55,11 @@ impl AccountOverview {
             is_throttled: false,
             team: None,
             warnings: Vec::new(),
-            balancer_billing: BTreeMap::new(),
         }
     }
 
     pub(super) fn was_listed(&self) -> bool {
         self.resources.at != jiff::Timestamp::default()
-    }
-
-    pub(crate) fn balancer_price(&self, balancer: &LoadBalancer) -> Option<Price> {
-        balancer.price(self.balancer_billing.get(&balancer.id).copied().unwrap_or_default())
     }
 
     /// Returns true if the token may not read metrics.

@@ -540,10 +540,10 @@ impl<'a> ClusterTask<'a> {
     }
 
     fn update_bill(&mut self) {
-        let billing = |id: &_| self.shared.cloud.load_balancer_billing(id);
-        self.state.bill = self.state.observation.as_ref().map(|observation| {
-            Bill::calculate(observation, &self.state.spec, self.invoice.as_deref(), billing)
-        });
+        self.state.bill =
+            self.state.observation.as_ref().map(|observation| {
+                Bill::new(observation, &self.state.spec, self.invoice.as_deref())
+            });
         self.needs_publish = true;
     }
 

@@ -10,8 +10,7 @@ mod series;
 pub use droplet::Droplet;
 pub use pool::{MemberHealth, Pool, PoolEvent, PoolMember};
 pub use resources::{
-    Account, Action, BalancerDetails, Certificate, Firewall, Image, InvoiceItem, LoadBalancer,
-    Size, Tag,
+    Account, Action, Certificate, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;

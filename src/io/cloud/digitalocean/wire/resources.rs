@@ -126,6 +126,12 @@ impl LoadBalancer {
         };
         !self.is_network() && self.forwarding_rules.iter().any(reaches_droplets)
     }
+
+    fn certificate_ids(&self) -> BTreeSet<String> {
+        let of_rules = self.forwarding_rules.iter().map(|rule| &rule.certificate_id);
+        let of_domains = self.domains.iter().map(|domain| &domain.certificate_id);
+        of_rules.chain(of_domains).filter(|id| !id.is_empty()).cloned().collect()
+    }
 }
 
 #[derive(Deserialize)]
@@ -147,6 +153,12 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
         let region = if wire.kind == "GLOBAL" { None } else { wire.region["slug"].as_str() };
         Ok(Self {
             forwards_http: wire.forwards_http(),
+            counts_some_requests: wire.counts_some_requests(),
+            is_network: wire.is_network(),
+            has_sticky_sessions: wire.sticky_sessions["type"] == "cookies",
+            certificate_ids: wire.certificate_ids(),
+            target_ports: wire.forwarding_rules.iter().filter_map(|it| it.target_port).collect(),
+            created_at: wire.created_at,
             request_timeout: wire
                 .http_idle_timeout_seconds
                 .filter(|seconds| (1..=3600).contains(seconds))
@@ -169,38 +181,6 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
                 Box::new(cluster::HealthCheck { protocol, port, path })
             }),
         })
-    }
-}
-
-/// Details of a load balancer for which the public `LoadBalancer` type has no fields.
-#[derive(Clone, Default)]
-pub struct BalancerDetails {
-    pub billing: cluster::BalancerBilling,
-    /// A certificate from Let's Encrypt gets a new ID with each renewal.
-    pub certificate_ids: BTreeSet<String>,
-    pub counts_some_requests: bool,
-    pub has_sticky_sessions: bool,
-    /// The ports of the droplets to which its rules forward requests.
-    pub target_ports: BTreeSet<u16>,
-}
-
-impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
-    type Error = String;
-
-    fn try_from(wire: LoadBalancer) -> Result<Self, String> {
-        let of_rules = wire.forwarding_rules.iter().map(|rule| &rule.certificate_id);
-        let of_domains = wire.domains.iter().map(|domain| &domain.certificate_id);
-        let ids = of_rules.chain(of_domains).filter(|id| !id.is_empty()).cloned();
-        let billing =
-            cluster::BalancerBilling { created_at: wire.created_at, is_network: wire.is_network() };
-        let details = BalancerDetails {
-            billing,
-            certificate_ids: ids.collect(),
-            counts_some_requests: wire.counts_some_requests(),
-            has_sticky_sessions: wire.sticky_sessions["type"] == "cookies",
-            target_ports: wire.forwarding_rules.iter().filter_map(|it| it.target_port).collect(),
-        };
-        Ok((wire.try_into()?, details))
     }
 }
 
