@@ -15,7 +15,7 @@ use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world}
 use crate::io::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, DropletListing,
     NewDroplet, NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
-    SnapshotListing, TagSummary, Usage, Window,
+    TagSummary, Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
@@ -325,15 +325,6 @@ impl Cloud for SimulatedCloud {
             Ok(world.images().iter().map(listed).collect())
         })
         .await
-    }
-
-    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
-        let images = self.snapshots().await?;
-        Ok(SnapshotListing {
-            sizes_gb: images.iter().map(|image| (image.id, world::SNAPSHOT_GB)).collect(),
-            images,
-            ..SnapshotListing::default()
-        })
     }
 
     async fn delete_snapshot(&self, id: u64) -> Result<()> {

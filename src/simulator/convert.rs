@@ -47,8 +47,8 @@ pub fn to_image(image: &world::Image, base: world::BaseImage) -> Image {
         created_at: Some(timestamp(image.created_at_ms)),
         regions: vec![image.region.clone()],
         min_disk_gib: image.min_disk_gib,
-        droplet: None,
-        is_public: false,
+        size_gb: Some(world::SNAPSHOT_GB),
+        ..Image::default()
     }
 }
 
@@ -72,6 +72,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
     let mut image = to_image(&world.droplet_image(droplet), world.base_image());
     let is_snapshot = world.images().iter().any(|snapshot| snapshot.id == image.id);
     image.is_public = !is_snapshot && world.base_image().slug().is_some();
+    image.is_custom = !is_snapshot && !image.is_public;
 
     Droplet {
         id: DropletId(droplet.id),

@@ -17,8 +17,8 @@ use crate::control::scaling::{Change, PlanOptions, Selection};
 use crate::control::worker::{Decided, Evaluation};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker,
-    Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Image, LoadBalancer, LoadBalancerId,
+    Marker, Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::CauseHistory;
 use crate::model::findings::findings;
@@ -75,15 +75,12 @@ impl Scene {
             members: vec![DropletId(1), DropletId(2)],
             ..LoadBalancer::example(Membership::ById)
         });
-        observation.snapshot = Some(crate::model::cluster::Image {
+        observation.snapshot = Some(Image {
             id: 77,
             name: "snap".to_owned(),
-            distribution: None,
-            created_at: None,
             regions: vec!["nyc3".to_owned()],
             min_disk_gib: 25,
-            droplet: None,
-            is_public: false,
+            ..Image::default()
         });
         Self { config, flags: ClusterFlags::default(), observation }
     }

@@ -23,16 +23,7 @@ pub fn observe(
         nodes: 1,
         ..LoadBalancer::default()
     };
-    let snapshot = Image {
-        id: 0,
-        name: spec.snapshot.clone(),
-        distribution: None,
-        created_at: None,
-        regions: Vec::new(),
-        min_disk_gib: 0,
-        droplet: None,
-        is_public: false,
-    };
+    let snapshot = Image { id: 0, name: spec.snapshot.clone(), ..Image::default() };
     Observation {
         members: (0..).take(count).map(|id| member(spec, id, at, price)).collect(),
         base: Some(DropletId(0)),

@@ -1,7 +1,8 @@
 //! Whether DigitalOcean creates clones without an SSH key. It refuses if their image has no root
 //! password, and the API does not say which images have one.
 
-use crate::io::cloud::digitalocean::{Client, ImageOrigin};
+use crate::io::cloud::Cloud;
+use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Droplet, Image};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,24 +22,25 @@ impl KeyNeed {
     /// Judges the image of clones. `snapshot` is `None` if it has yet to be taken.
     pub async fn read(client: &Client, base: &Droplet, snapshot: Option<&Image>) -> Self {
         // A snapshot does not show that its droplet came from a custom image.
-        let origin = match snapshot {
+        let image = match snapshot {
             Some(snapshot) if snapshot.droplet != Some(base.id) => {
-                client.origin_of_image(snapshot.id).await
+                client.image(snapshot.id).await.ok()
             }
-            _ => client.origin_of_droplet(base.id).await,
+            _ => client.droplet(base.id).await.ok().and_then(|base| base.image),
         };
-        Self::of(origin.unwrap_or_default())
+        Self::of(image.as_ref())
     }
 
-    pub(super) fn of(origin: ImageOrigin) -> Self {
-        if origin.is_custom {
+    pub(super) fn of(image: Option<&Image>) -> Self {
+        let Some(image) = image else { return Self::Unknown { distribution: None } };
+        if image.is_custom {
             return Self::Required { image: "a custom image" };
         }
-        match origin.distribution.as_deref() {
+        match image.distribution.as_deref() {
             Some("Ubuntu") => Self::Optional,
             Some("Fedora") => Self::Required { image: "Fedora" },
             Some("" | "Unknown" | "Unknown OS") => Self::Unknown { distribution: None },
-            _ => Self::Unknown { distribution: origin.distribution },
+            _ => Self::Unknown { distribution: image.distribution.clone() },
         }
     }
 

@@ -54,7 +54,6 @@ pub use token::{MissingScopes, SCOPES};
 pub(crate) use unchecked::{AccountPart, Unchecked};
 pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
-use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::{Level, Notice, ProblemList};
 
@@ -165,10 +164,9 @@ impl Diagnosis {
 /// Makes all checks. Returns the most important problems first, and nothing for a healthy cluster.
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let image = facts.base().and_then(|base| base.image.as_ref());
-    let distribution = image.and_then(|image| image.distribution.clone());
     let notices = Notice::of_setup(facts.observation, facts.policy);
     let problems = ProblemList::without_evaluation(facts.findings, notices);
-    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }), &problems)
+    diagnose_with(facts, &KeyNeed::of(image), &problems)
 }
 
 /// Like [`diagnose`], with what a request has shown about the image of clones, and with the problems

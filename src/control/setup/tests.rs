@@ -27,16 +27,7 @@ fn snapshot(id: u64, droplet: u64) -> Image {
     let name = format!("snapshot {id}");
     let regions = vec!["nyc3".to_owned()];
     let droplet = Some(DropletId(droplet));
-    Image {
-        id,
-        name,
-        distribution: None,
-        created_at: None,
-        regions,
-        min_disk_gib: 25,
-        droplet,
-        is_public: false,
-    }
+    Image { id, name, regions, min_disk_gib: 25, droplet, ..Image::default() }
 }
 
 fn proposal(inventory: &Inventory) -> Proposal {

@@ -34,7 +34,7 @@ pub use types::{
     TagSummary, Usage, Window,
 };
 #[doc(hidden)]
-pub use types::{DropletListing, PoolListing, RebootMethod, SnapshotListing};
+pub use types::{DropletListing, PoolListing, RebootMethod};
 
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -109,9 +109,6 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns all droplet snapshots.
     async fn snapshots(&self) -> Result<Vec<Image>>;
 
-    /// Like [`Self::snapshots`], with the sizes that are billed.
-    async fn billed_snapshots(&self) -> Result<SnapshotListing>;
-
     /// Deletes a snapshot for good. Succeeds if it is already gone.
     async fn delete_snapshot(&self, id: u64) -> Result<()>;
 
@@ -143,7 +140,8 @@ pub trait Cloud: Send + Sync + 'static {
     /// Like [`Self::pools`], with their statuses and the reasons why members are unhealthy.
     async fn pool_listing(&self) -> Result<PoolListing>;
 
-    /// Returns the image in the template of each Autoscale Pool, by ID or by name.
+    /// Returns the image in the template of each Autoscale Pool, by ID or by name. Fails if one is
+    /// unknown, since it could be any.
     async fn pool_images(&self) -> Result<Vec<String>>;
 
     /// Returns the last changes of a pool's size, in any order.

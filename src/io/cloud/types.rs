@@ -227,16 +227,6 @@ pub struct Window {
     pub end: Timestamp,
 }
 
-/// The droplet snapshots of an account.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct SnapshotListing {
-    pub images: Vec<crate::model::cluster::Image>,
-    /// The billed size of each snapshot, by its ID. Unknown sizes are left out.
-    pub sizes_gb: BTreeMap<u64, f64>,
-    /// The IDs of the snapshots that have the protection tag, or whose tags cannot be read.
-    pub protected: std::collections::BTreeSet<u64>,
-}
-
 /// The state of DigitalOcean's request limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Usage {

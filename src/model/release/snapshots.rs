@@ -30,9 +30,6 @@ pub struct SnapshotRetention {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct SnapshotUses {
     pub snapshots: Vec<Image>,
-    pub sizes_gb: BTreeMap<u64, f64>,
-    /// The snapshots that have the protection tag.
-    pub protected: BTreeSet<u64>,
     pub tags: Vec<String>,
     /// The image of every droplet.
     pub droplets: BTreeMap<DropletId, u64>,
@@ -82,7 +79,7 @@ impl SnapshotUses {
             }
             unneeded.push(UnneededSnapshot {
                 image: image.clone(),
-                monthly: self.sizes_gb.get(&image.id).map(|size| size * PRICE_PER_GB),
+                monthly: image.size_gb.map(|size| size * PRICE_PER_GB),
                 proof: proof_of(image),
             });
         }
@@ -92,7 +89,7 @@ impl SnapshotUses {
     /// Returns the images that are protected, or that a droplet or any cluster depends on.
     fn needed_images(&self, observation: &Observation, spec: &ClusterSpec) -> BTreeSet<u64> {
         let mut needed = needed_by_cluster(observation);
-        needed.extend(&self.protected);
+        needed.extend(self.snapshots.iter().filter(|it| it.is_protected).map(|it| it.id));
         needed.extend(self.droplets.values());
         needed.extend(self.released_elsewhere(observation, spec));
         needed

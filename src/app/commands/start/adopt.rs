@@ -304,16 +304,7 @@ mod tests {
     use crate::model::cluster::{DropletId, Image, Member, PROTECT_TAG, ownership_tag};
 
     fn image(id: u64) -> Image {
-        Image {
-            id,
-            name: format!("image {id}"),
-            distribution: None,
-            created_at: None,
-            regions: Vec::new(),
-            min_disk_gib: 0,
-            droplet: None,
-            is_public: false,
-        }
+        Image { id, name: format!("image {id}"), ..Image::default() }
     }
 
     /// The base droplet, two droplets that look like clones, and some that do not or must not be

@@ -3,8 +3,8 @@
 
 use futures::future;
 
-use crate::io::cloud::{Cloud, CloudError, DropletListing, SnapshotListing};
-use crate::model::cluster::{ClusterSpec, Observation};
+use crate::io::cloud::{Cloud, CloudError, DropletListing};
+use crate::model::cluster::{ClusterSpec, Image, Observation};
 use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot};
 
 /// Why it is unknown which snapshots are in use.
@@ -20,13 +20,12 @@ pub(crate) async fn read_snapshot_uses(
     cloud: &dyn Cloud,
 ) -> Result<SnapshotUses, SnapshotUsesError> {
     let (snapshots, tags, listing, pool_images) = future::try_join4(
-        cloud.billed_snapshots(),
+        cloud.snapshots(),
         cloud.tags(),
         cloud.readable_droplets(),
         cloud.pool_images(),
     )
     .await?;
-    let SnapshotListing { images, sizes_gb, protected } = snapshots;
     let DropletListing { droplets, gpu_error, hidden_tags: _, invalid } = listing;
     if let Some(error) = gpu_error.or(invalid) {
         return Err(error.into());
@@ -40,7 +39,7 @@ pub(crate) async fn read_snapshot_uses(
         })
         .collect::<Result<_, _>>()?;
     let tags = tags.into_iter().map(|tag| tag.name).collect();
-    Ok(SnapshotUses { snapshots: images, sizes_gb, protected, tags, droplets, pool_images })
+    Ok(SnapshotUses { snapshots, tags, droplets, pool_images })
 }
 
 /// Returns the snapshots that a cluster no longer needs. It sends no request if there is only the
@@ -51,8 +50,10 @@ pub(crate) async fn read_unneeded_snapshots(
     spec: &ClusterSpec,
     retention: &SnapshotRetention,
 ) -> Result<Vec<UnneededSnapshot>, SnapshotUsesError> {
-    let known =
-        SnapshotUses { snapshots: observation.snapshots.to_vec(), ..SnapshotUses::default() };
+    // The observation's snapshots are cached, and one may have lost its protection since.
+    let unprotected = |image: &Image| Image { is_protected: false, ..image.clone() };
+    let snapshots = observation.snapshots.iter().map(unprotected).collect();
+    let known = SnapshotUses { snapshots, ..SnapshotUses::default() };
     if known.unneeded(observation, spec, retention).is_empty() {
         return Ok(Vec::new());
     }

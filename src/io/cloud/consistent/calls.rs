@@ -9,8 +9,7 @@ use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::io::cloud::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    PoolListing, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary,
-    Usage, Window,
+    PoolListing, RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries,
@@ -92,14 +91,6 @@ impl Cloud for ConsistentCloud {
     async fn snapshots(&self) -> Result<Vec<Image>> {
         let request = || self.cloud.snapshots();
         self.read(Query::Images, request, |response| Content::Images(all(response))).await
-    }
-
-    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
-        let request = || self.cloud.billed_snapshots();
-        self.read(Query::Images, request, |response| {
-            Content::Images(all(response.map(|listing| &listing.images)))
-        })
-        .await
     }
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {

@@ -17,8 +17,8 @@ use super::series_names::{droplet_series_name, load_balancer_series_name};
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet,
-    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
-    SnapshotListing, SshKey, TagSummary, Usage, Window,
+    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock, SshKey,
+    TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Certificate, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries,
@@ -138,6 +138,11 @@ impl Client {
             _ => Err(format!("it has no {key}")),
         };
         item.map_err(|message| self.connection.invalid_response(&request, status, &message))
+    }
+
+    pub(crate) async fn image(&self, id: u64) -> Result<Image> {
+        let request = ApiRequest::get(&["images", &id.to_string()], "image:read");
+        self.one::<wire::Image, _>(request, "image").await
     }
 
     pub(crate) async fn certificate(&self, id: &str) -> Result<Certificate> {
@@ -312,11 +317,12 @@ impl Cloud for Client {
     }
 
     async fn snapshots(&self) -> Result<Vec<Image>> {
-        Ok(self.list_snapshots().await?.images)
-    }
-
-    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
-        self.list_snapshots().await
+        let request =
+            ApiRequest::get(&["snapshots"], "snapshot:read").with("resource_type", "droplet");
+        let mut items = self.documents(&request, "snapshots", PER_PAGE).await?;
+        // Volume snapshots have other ids, and no droplet can be created from them.
+        items.retain(|item| item.get("resource_type").is_none_or(|kind| kind == "droplet"));
+        self.parse_all::<wire::Image, _>(&request, items)
     }
 
     async fn delete_snapshot(&self, id: u64) -> Result<()> {
@@ -420,7 +426,21 @@ impl Cloud for Client {
     }
 
     async fn pool_images(&self) -> Result<Vec<String>> {
-        self.list_pool_images().await
+        let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
+        let pools = self.documents(&request, "autoscale_pools", PER_PAGE).await?;
+
+        let mut images = Vec::new();
+        for pool in pools {
+            match &pool["droplet_template"]["image"] {
+                Value::String(name) if !name.is_empty() => images.push(name.clone()),
+                Value::Number(id) => images.push(id.to_string()),
+                _ => {
+                    let message = "the template of a pool has no image";
+                    return Err(self.connection.invalid_response(&request, 200, message));
+                }
+            }
+        }
+        Ok(images)
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {

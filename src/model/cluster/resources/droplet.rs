@@ -85,7 +85,7 @@ pub struct Address {
 }
 
 /// An image or snapshot that droplets are created from.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Image {
     pub id: u64,
     pub name: String,
@@ -102,6 +102,16 @@ pub struct Image {
     /// Whether every account can use it, such as a distribution or an image of the Marketplace.
     #[serde(skip)]
     pub is_public: bool,
+    /// Whether the user has uploaded it. A snapshot does not show that its droplet came from such
+    /// an image.
+    #[serde(skip)]
+    pub is_custom: bool,
+    /// Whether it has the protection tag, or tags that cannot be read.
+    #[serde(skip)]
+    pub is_protected: bool,
+    /// The size that is billed, if known.
+    #[serde(skip)]
+    pub size_gb: Option<f64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]

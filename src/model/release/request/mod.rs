@@ -55,12 +55,11 @@ fn expected_snapshot(
     Ok(Image {
         id: NOT_TAKEN,
         name,
-        distribution: None,
         created_at: Some(observation.at),
         regions: vec![base.region.clone()],
         min_disk_gib: base.size.disk_gib,
         droplet: Some(base.id),
-        is_public: false,
+        ..Image::default()
     })
 }
 

@@ -215,12 +215,10 @@ fn client_image(image: &simulator::Image) -> Image {
     Image {
         id: image.id,
         name: image.name.clone(),
-        distribution: None,
-        created_at: None,
         regions: vec![image.region.clone()],
         min_disk_gib: image.min_disk_gib,
         droplet: Some(DropletId(image.droplet)),
-        is_public: false,
+        ..Image::default()
     }
 }
 

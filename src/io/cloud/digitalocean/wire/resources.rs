@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::lenient::{integer, integers, optional, optional_integer, price, to_integer, to_number};
 use crate::io::cloud::{self, ActionId, ActionStatus, TagSummary};
-use crate::model::cluster::{self, DropletId, LoadBalancerId, Membership, Price};
+use crate::model::cluster::{self, DropletId, LoadBalancerId, Membership, PROTECT_TAG, Price};
 
 #[derive(Deserialize)]
 pub struct LoadBalancer {
@@ -298,6 +298,23 @@ pub struct Image {
     resource_id: Value,
     #[serde(default, deserialize_with = "optional")]
     public: bool,
+    #[serde(rename = "type", default, deserialize_with = "optional")]
+    kind: String,
+    #[serde(default, deserialize_with = "optional")]
+    size_gigabytes: Option<f64>,
+    #[serde(default)]
+    tags: Value,
+}
+
+/// Returns true if the protection tag is among the tags of an image, or if they cannot be read.
+fn may_be_protected(tags: &Value) -> bool {
+    match tags {
+        Value::Null => false,
+        Value::Array(tags) => tags
+            .iter()
+            .any(|tag| tag.as_str().is_none_or(|tag| tag.eq_ignore_ascii_case(PROTECT_TAG))),
+        _ => true,
+    }
 }
 
 impl TryFrom<Image> for cluster::Image {
@@ -313,6 +330,9 @@ impl TryFrom<Image> for cluster::Image {
             min_disk_gib: wire.min_disk_size.unwrap_or(0),
             droplet: to_integer(&wire.resource_id).map(DropletId),
             is_public: wire.public,
+            is_custom: wire.kind == "custom",
+            is_protected: may_be_protected(&wire.tags),
+            size_gb: wire.size_gigabytes,
         })
     }
 }
