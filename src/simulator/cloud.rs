@@ -8,19 +8,18 @@ use async_trait::async_trait;
 use futures::future;
 
 use super::convert::{
-    to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_pool_listing,
-    to_series, to_size,
+    to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_series, to_size,
 };
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::io::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, DropletListing,
-    NewDroplet, NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
-    TagSummary, Usage, Window,
+    NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, TagSummary,
+    Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// The largest page size that the API allows.
@@ -374,26 +373,14 @@ impl Cloud for SimulatedCloud {
         .await
     }
 
-    async fn pool_members(&self) -> Result<Vec<DropletId>> {
-        let path = "/v2/droplets/autoscale".to_owned();
-        self.call("GET", path, |world| {
-            Ok(world.pool_members().into_iter().map(DropletId).collect())
-        })
-        .await
-    }
-
     async fn pools(&self) -> Result<Vec<Pool>> {
-        Ok(self.pool_listing().await?.pools)
-    }
-
-    async fn pool_listing(&self) -> Result<PoolListing> {
         let path = "/v2/droplets/autoscale".to_owned();
-        let listing = self.call("GET", path, |world| Ok(to_pool_listing(world))).await?;
-        for pool in &listing.pools {
+        let pools = self.call("GET", path, |world| Ok(world.pools())).await?;
+        for pool in &pools {
             self.call("GET", format!("/v2/droplets/autoscale/{}/members", pool.id), |_| Ok(()))
                 .await?;
         }
-        Ok(listing)
+        Ok(pools)
     }
 
     /// The simulated pool has a public image, so it needs none of the account's.
@@ -402,14 +389,8 @@ impl Cloud for SimulatedCloud {
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
-        Ok(self.pool_changes(pool).await?.into_iter().map(|change| change.event).collect())
-    }
-
-    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
-        self.call("GET", format!("/v2/droplets/autoscale/{pool}/history"), |world| {
-            Ok(world.pool_history())
-        })
-        .await
+        let path = format!("/v2/droplets/autoscale/{pool}/history");
+        self.call("GET", path, |world| Ok(world.pool_history())).await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {

@@ -4,29 +4,15 @@ use jiff::Timestamp;
 
 use super::balancer::PROJECT;
 use super::{Balancer, LabelledSamples, State, World, droplet, size, world};
-use crate::io::cloud::{ActionId, ActionStatus, DropletAction, PoolListing};
+use crate::io::cloud::{ActionId, ActionStatus, DropletAction};
 use crate::model::cluster::{
     Address, Droplet, DropletId, DropletStatus, HealthCheck, Image, InvoiceItem, LabelledSeries,
-    LoadBalancer, LoadBalancerId, Membership, PoolCondition, PoolStatus, Price, Sample, Size,
+    LoadBalancer, LoadBalancerId, Membership, Price, Sample, Size,
 };
 
 /// Times of the API have whole seconds.
 fn timestamp(ms: i64) -> Timestamp {
     Timestamp::from_second(ms.div_euclid(1000)).unwrap_or(Timestamp::UNIX_EPOCH)
-}
-
-pub fn to_pool_listing(world: &World) -> PoolListing {
-    let mut listing = PoolListing { pools: world.pools(), ..PoolListing::default() };
-    for pool in &listing.pools {
-        let status = if world.has_pool_failed() { PoolStatus::Error } else { PoolStatus::Normal };
-        let mut condition = PoolCondition { status, ..PoolCondition::default() };
-        for id in pool.members.keys() {
-            let reason = world.pool_unhealthy_reason(id.0).unwrap_or_default();
-            condition.unhealthy_reasons.insert(*id, reason.to_owned());
-        }
-        listing.conditions.insert(pool.id.clone(), condition);
-    }
-    listing
 }
 
 pub fn to_size(size: size::Size) -> Size {

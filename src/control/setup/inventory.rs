@@ -39,18 +39,18 @@ impl Inventory {
 
     /// Reads the inventory, and separately returns the global load balancers that it leaves out.
     pub(crate) async fn read_with_global(cloud: &dyn Cloud) -> Result<(Self, Vec<LoadBalancer>)> {
-        let pool_members = async {
-            match cloud.pool_members().await {
+        let pools = async {
+            match cloud.pools().await {
                 // The token may lack the permission to read pools.
                 Err(error) if !error.is_transient() => Ok(Vec::new()),
-                members => members,
+                pools => pools,
             }
         };
-        let (mut droplets, load_balancers, mut snapshots, pool_members) = future::try_join4(
+        let (mut droplets, load_balancers, mut snapshots, pools) = future::try_join4(
             cloud.all_droplets(),
             cloud.load_balancers(),
             cloud.snapshots(),
-            pool_members,
+            pools,
         )
         .await?;
 
@@ -58,6 +58,7 @@ impl Inventory {
         let (global, load_balancers) =
             load_balancers.into_iter().partition(LoadBalancer::is_global);
         snapshots.sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
+        let pool_members = pools.into_iter().flat_map(|pool| pool.members.into_keys()).collect();
         let at = cloud.clock().now();
         Ok((Self { droplets, load_balancers, snapshots, pool_members, at }, global))
     }

@@ -34,11 +34,11 @@ pub use types::{
     TagSummary, Usage, Window,
 };
 #[doc(hidden)]
-pub use types::{DropletListing, PoolListing, RebootMethod};
+pub use types::{DropletListing, RebootMethod};
 
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
-    LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs
@@ -131,14 +131,8 @@ pub trait Cloud: Send + Sync + 'static {
     /// Removes droplets from a load balancer. Succeeds if they are not there.
     async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()>;
 
-    /// Returns the droplets of all Autoscale Pools, which can destroy them at any time.
-    async fn pool_members(&self) -> Result<Vec<DropletId>>;
-
-    /// Returns all Autoscale Pools with their droplets.
+    /// Returns all Autoscale Pools with their droplets, but without their history.
     async fn pools(&self) -> Result<Vec<Pool>>;
-
-    /// Like [`Self::pools`], with their statuses and the reasons why members are unhealthy.
-    async fn pool_listing(&self) -> Result<PoolListing>;
 
     /// Returns the image in the template of each Autoscale Pool, by ID or by name. Fails if one is
     /// unknown, since it could be any.
@@ -146,9 +140,6 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Returns the last changes of a pool's size, in any order.
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>>;
-
-    /// Like [`Self::pool_history`], with the reasons of failures.
-    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>>;
 
     async fn firewalls(&self) -> Result<Vec<Firewall>>;
 

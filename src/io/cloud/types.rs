@@ -1,13 +1,11 @@
 //! Arguments and results of calls to a cloud, besides droplets and load balancers.
 
-use std::collections::BTreeMap;
-
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::CloudError;
-use crate::model::cluster::{Droplet, DropletId, Pool, PoolCondition};
+use crate::model::cluster::{Droplet, DropletId};
 
 /// The droplets of an account, as far as they can be read.
 #[doc(hidden)]
@@ -20,15 +18,6 @@ pub struct DropletListing {
     pub(crate) hidden_tags: Option<CloudError>,
     /// Why a droplet was left out.
     pub(crate) invalid: Option<CloudError>,
-}
-
-/// The Autoscale Pools of an account, with the condition of each.
-#[doc(hidden)]
-#[derive(Debug, Clone, Default)]
-pub struct PoolListing {
-    pub(crate) pools: Vec<Pool>,
-    /// The condition of each pool, by its ID. The pools' histories are not included.
-    pub(crate) conditions: BTreeMap<String, PoolCondition>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -27,10 +27,8 @@ mod time;
 
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};
-#[doc(hidden)]
-pub use account::pool::PoolChange;
-pub use account::pool::{Pool, PoolEvent};
-pub(crate) use account::pool::{PoolCondition, PoolStatus, quote_reason, quote_untrusted};
+pub use account::pool::{Pool, PoolEvent, PoolMember, PoolStatus};
+pub(crate) use account::pool::{quote_reason, quote_untrusted};
 pub(crate) use activity::{Addition, time_to_show_addition};
 pub(crate) use arrival::{Arrival, Handover};
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};

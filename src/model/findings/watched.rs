@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use super::check::watched_findings;
 use super::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    Advice, ClusterSpec, Group, GroupId, Health, Membership, Observation, Pool, PoolCondition,
-    PoolStatus, Remedy, Resources, Timing, elapsed, format_duration, plural, quote_reason,
-    quote_untrusted, short_list,
+    Advice, ClusterSpec, Group, GroupId, Health, Membership, Observation, Pool, PoolStatus, Remedy,
+    Resources, Timing, elapsed, format_duration, plural, quote_reason, quote_untrusted, short_list,
 };
 use crate::model::policy::Policy;
 use crate::util::advice;
@@ -38,32 +37,25 @@ impl WatchedProblems {
             }
         }
 
-        let unknown = PoolCondition::default();
         for pool in &resources.pools {
-            let condition = resources.pool_conditions.get(&pool.id).unwrap_or(&unknown);
             if depends_on(group, pool) {
-                problems.notices.extend(describe_status(pool, condition, observation));
+                problems.notices.extend(describe_status(pool, observation));
             }
-            problems.explain_unhealthy_members(pool, condition, observation);
+            problems.explain_unhealthy_members(pool, observation);
         }
         problems
     }
 
     /// Adds a notice for each reason that the pool gives. A droplet's own finding blames a load
     /// balancer, so it only stays if the droplet also fails the check of one.
-    fn explain_unhealthy_members(
-        &mut self,
-        pool: &Pool,
-        condition: &PoolCondition,
-        observation: &Observation,
-    ) {
+    fn explain_unhealthy_members(&mut self, pool: &Pool, observation: &Observation) {
         let mut by_reason: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
-        for (id, _) in pool.members.iter().filter(|(_, health)| **health == Health::Unhealthy) {
+        for (id, member) in pool.members.iter().filter(|(_, it)| it.health == Health::Unhealthy) {
             let is_its =
                 |it: &Finding| it.droplet == Some(*id) && it.kind == FindingKind::Unhealthy;
             let Some(index) = self.findings.iter().position(is_its) else { continue };
 
-            let reason = condition.unhealthy_reasons.get(id).map_or("", String::as_str);
+            let reason = &member.unhealthy_reason;
             by_reason.entry(reason).or_default().push(self.findings[index].clone());
             if observation.member(*id).is_some_and(|member| member.failing_since.is_none()) {
                 self.findings.remove(index);
@@ -96,13 +88,9 @@ fn title(pool: &Pool) -> String {
     format!("the Autoscale Pool {}", quote_untrusted(&pool.name))
 }
 
-fn describe_status(
-    pool: &Pool,
-    condition: &PoolCondition,
-    observation: &Observation,
-) -> Option<Notice> {
+fn describe_status(pool: &Pool, observation: &Observation) -> Option<Notice> {
     let title = title(pool);
-    let notice = match &condition.status {
+    let notice = match &pool.status {
         PoolStatus::Normal => return None,
         PoolStatus::Other(status) => {
             let what = format!("{title} has the status {}", quote_untrusted(status));
@@ -110,13 +98,13 @@ fn describe_status(
         }
         PoolStatus::Error => {
             let brief = format!("{title} reports an error");
-            let what = match condition.last_failure() {
-                Some(change) => format!(
+            let what = match pool.last_failure() {
+                Some(event) => format!(
                     "{brief}, and failed to scale from {} to {} {} ago{}",
-                    change.event.from,
-                    plural(change.event.to, "droplet"),
-                    format_duration(elapsed(change.event.at, observation.at)),
-                    quote_reason(&change.error_reason),
+                    event.from,
+                    plural(event.to, "droplet"),
+                    format_duration(elapsed(event.at, observation.at)),
+                    quote_reason(&event.error_reason),
                 ),
                 None => brief.clone(),
             };

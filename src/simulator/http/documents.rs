@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::io::cloud::ActionStatus;
-use crate::model::cluster::{Firewall, Metric, Pool, PoolChange};
+use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
@@ -249,7 +249,7 @@ pub fn pool(pool: &Pool, world: &World) -> Value {
     })
 }
 
-pub fn pool_event(PoolChange { event, error_reason }: &PoolChange) -> Value {
+pub fn pool_event(event: &PoolEvent) -> Value {
     let mut document = json!({
         "history_event_id": format!("01936530-4471-7b86-9634-{:012x}", event.at.as_second()),
         "reason": "SCALE_UP",
@@ -261,7 +261,7 @@ pub fn pool_event(PoolChange { event, error_reason }: &PoolChange) -> Value {
     });
     if event.has_failed {
         document["status"] = json!("error");
-        document["error_reason"] = json!(error_reason);
+        document["error_reason"] = json!(event.error_reason);
     }
     document
 }

@@ -10,7 +10,7 @@ use super::lasting::ENDLESS_MS;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
 use crate::model::cluster::{
-    DropletId, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolChange, PoolEvent,
+    DropletId, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent, PoolMember, PoolStatus,
 };
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
@@ -210,11 +210,10 @@ impl World {
     pub(crate) fn pools(&self) -> Vec<Pool> {
         let mut members = BTreeMap::new();
         for id in self.pool_members() {
-            let is_healthy = self.pool_unhealthy_reason(id).is_none();
-            members.insert(
-                DropletId(id),
-                if is_healthy { Health::Healthy } else { Health::Unhealthy },
-            );
+            let reason = self.pool_unhealthy_reason(id);
+            let health = if reason.is_none() { Health::Healthy } else { Health::Unhealthy };
+            let unhealthy_reason = reason.unwrap_or_default().to_owned();
+            members.insert(DropletId(id), PoolMember { health, unhealthy_reason });
         }
         if members.is_empty() {
             return Vec::new();
@@ -225,7 +224,9 @@ impl World {
             name: "pool".to_owned(),
             limits: Some((1, members.len().max(POOL_MAXIMUM))),
             targets: [(Metric::Cpu, POOL_TARGET_SHARE * 100.0)].into(),
+            status: if self.has_pool_failed() { PoolStatus::Error } else { PoolStatus::Normal },
             members,
+            history: None,
         }]
     }
 
@@ -249,22 +250,27 @@ impl World {
 
     /// Returns how the pool grew to its size, one droplet every 20 minutes before the start. If it has
     /// failed, it did so five minutes before the start.
-    pub(crate) fn pool_history(&self) -> Vec<PoolChange> {
+    pub(crate) fn pool_history(&self) -> Vec<PoolEvent> {
         let count = self.pool_members().len();
         let mut changes = Vec::new();
         let mut second = self.scenario_start_ms / 1000;
         if self.has_pool_failed()
             && let Ok(at) = Timestamp::from_second(second - 5 * 60)
         {
-            let event = PoolEvent { at, from: count, to: count + 1, has_failed: true };
-            changes.push(PoolChange { event, error_reason: ApiError::droplet_limit().message });
+            let error_reason = ApiError::droplet_limit().message;
+            changes.push(PoolEvent {
+                at,
+                from: count,
+                to: count + 1,
+                has_failed: true,
+                error_reason,
+            });
         }
 
         for size in (2..=count).rev() {
             second -= 20 * 60;
             if let Ok(at) = Timestamp::from_second(second) {
-                let event = PoolEvent { at, from: size - 1, to: size, has_failed: false };
-                changes.push(PoolChange { event, error_reason: String::new() });
+                changes.push(PoolEvent { at, from: size - 1, to: size, ..PoolEvent::default() });
             }
         }
         changes

@@ -70,8 +70,8 @@ async fn pools_and_network_load_balancers_are_equal() {
     let both = Both::new(
         "history = \"30m\"\nload_balancer = { network = true }\nothers = { pool_droplets = 2 }",
     );
-    assert_eq!(agree!(both, cloud => cloud.pool_members()).len(), 2);
     let pool = agree!(both, cloud => cloud.pools()).remove(0);
+    assert_eq!(pool.members.len(), 2);
     assert_eq!(agree!(both, cloud => cloud.pool_history(&pool.id)).len(), 1);
     let balancer = agree!(both, cloud => cloud.load_balancers())[0].clone();
     assert!(!balancer.forwards_http);

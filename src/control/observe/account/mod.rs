@@ -6,14 +6,15 @@
 pub(super) mod allowance;
 pub(super) mod watched;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use futures::future;
 use tokio::time::timeout;
 
-use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletListing, PoolListing};
-use crate::model::cluster::{Observation, PoolStatus, Resources};
+use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletListing};
+use crate::model::cluster::{Observation, Pool, PoolStatus, Resources};
 
 /// The timeout for the optional lists, so that they cannot delay the list of droplets for long.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +23,7 @@ const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
 const OTHER_LISTS: usize = 3;
 
 const BALANCERS_PER_REQUEST: usize = 50;
-const POOL_CHANGES_PER_REQUEST: usize = 200;
+const POOL_EVENTS_PER_REQUEST: usize = 200;
 
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +71,7 @@ pub async fn read_account(
     let (listing, balancers, pools) = future::join3(
         cloud.readable_droplets(),
         optional("Load balancers", cloud.load_balancers()),
-        optional("Autoscale Pools", cloud.pool_listing()),
+        optional("Autoscale Pools", cloud.pools()),
     )
     .await;
     let DropletListing { droplets: listed, gpu_error, hidden_tags, invalid } = listing?;
@@ -97,10 +98,7 @@ pub async fn read_account(
         gaps.push(gap.clone());
     }
 
-    let mut pools = pools.unwrap_or_else(|_| PoolListing {
-        pools: previous.pools.clone(),
-        conditions: previous.pool_conditions.clone(),
-    });
+    let mut pools = pools.unwrap_or_else(|_| previous.pools.clone());
     if let Err(gap) = optional("Histories of pools", read_failures(cloud, &mut pools)).await {
         gaps.push(gap);
     }
@@ -109,18 +107,17 @@ pub async fn read_account(
         at: cloud.clock().now(),
         droplets: droplets.into_iter().map(|droplet| (droplet.id, droplet)).collect(),
         balancers: balancers.unwrap_or_else(|_| previous.balancers.clone()),
-        pools: pools.pools,
-        pool_conditions: pools.conditions,
+        pools,
     };
     Ok((resources, gaps))
 }
 
 /// Adds the history of each pool that reports an error, because only that has the reason.
-async fn read_failures(cloud: &dyn Cloud, pools: &mut PoolListing) -> Result<(), CloudError> {
-    for (id, condition) in &mut pools.conditions {
-        if condition.status == PoolStatus::Error {
-            condition.history = cloud.pool_changes(id).await?;
-        }
+async fn read_failures(cloud: &dyn Cloud, pools: &mut [Pool]) -> Result<(), CloudError> {
+    let failed = pools.iter_mut().filter(|pool| pool.status == PoolStatus::Error);
+    let by_id: BTreeMap<_, _> = failed.map(|pool| (&pool.id, &mut pool.history)).collect();
+    for (id, history) in by_id {
+        *history = Some(cloud.pool_history(id).await?);
     }
     Ok(())
 }
@@ -138,10 +135,9 @@ pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
     let more_balancer_pages = resources.balancers.len() / BALANCERS_PER_REQUEST;
     let mut requests = pages + OTHER_LISTS + more_balancer_pages + resources.pools.len();
-    for condition in resources.pool_conditions.values() {
-        if condition.status == PoolStatus::Error {
-            requests += condition.history.len().div_ceil(POOL_CHANGES_PER_REQUEST).max(1);
-        }
+    for pool in resources.pools.iter().filter(|pool| pool.status == PoolStatus::Error) {
+        let events = pool.history.as_ref().map_or(0, Vec::len);
+        requests += events.div_ceil(POOL_EVENTS_PER_REQUEST).max(1);
     }
     u32::try_from(requests).unwrap_or(u32::MAX)
 }

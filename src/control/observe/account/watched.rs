@@ -19,7 +19,7 @@ use crate::control::observe::{Allowance, Gap, Samples};
 use crate::io::cloud::{Cloud, CloudError, Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation,
-    PoolChange, Resources, Responses, Role, Scope, Source, Timing, elapsed,
+    PoolEvent, Resources, Responses, Role, Scope, Source, Timing, elapsed,
 };
 use crate::model::policy::LASTING_SAMPLES;
 
@@ -348,11 +348,11 @@ impl WatchedMetrics {
     /// unhealthy.
     pub fn health(&self, resources: &Resources) -> BTreeMap<DropletId, Checked> {
         let mut results = Vec::new();
-        for (id, health) in resources.pools.iter().flat_map(|pool| &pool.members) {
+        for (id, member) in resources.pools.iter().flat_map(|pool| &pool.members) {
             results.push((
                 *id,
                 Checked {
-                    health: *health,
+                    health: member.health,
                     at: resources.at,
                     failing_since: None,
                     is_unsteady: false,
@@ -444,7 +444,7 @@ impl WatchedMetrics {
     }
 
     /// Returns the history of a group's metrics, and of its number of droplets.
-    pub fn samples(&self, observation: &Observation, pool_history: &[PoolChange]) -> Samples {
+    pub fn samples(&self, observation: &Observation, pool_history: &[PoolEvent]) -> Samples {
         let balancer_samples = self.balancer_samples(observation);
         let mut samples = balancer_samples.cloned().unwrap_or_default();
         let ids = observation.members.iter().map(|member| member.droplet.id);
@@ -453,8 +453,8 @@ impl WatchedMetrics {
         let past_counts = if let Some(balancer_samples) = balancer_samples {
             balancer_samples.checks.count_healthy()
         } else {
-            let events = pool_history.iter().map(|change| &change.event);
-            events.filter(|event| !event.has_failed).map(|event| (event.at, event.to)).collect()
+            let events = pool_history.iter().filter(|event| !event.has_failed);
+            events.map(|event| (event.at, event.to)).collect()
         };
         samples.add_past_serving_counts(past_counts);
         samples.record_serving_count(observation.at, observation.serving().count());

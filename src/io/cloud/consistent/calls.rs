@@ -9,11 +9,11 @@ use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::io::cloud::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    PoolListing, RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
+    RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries,
-    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent, Size,
+    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 fn one<T>(response: Option<&T>) -> &[T] {
@@ -208,16 +208,8 @@ impl Cloud for ConsistentCloud {
         self.cloud.sizes().await
     }
 
-    async fn pool_members(&self) -> Result<Vec<DropletId>> {
-        self.cloud.pool_members().await
-    }
-
     async fn pools(&self) -> Result<Vec<Pool>> {
         self.cloud.pools().await
-    }
-
-    async fn pool_listing(&self) -> Result<PoolListing> {
-        self.cloud.pool_listing().await
     }
 
     async fn pool_images(&self) -> Result<Vec<String>> {
@@ -226,10 +218,6 @@ impl Cloud for ConsistentCloud {
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
         self.cloud.pool_history(pool).await
-    }
-
-    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
-        self.cloud.pool_changes(pool).await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {

@@ -17,13 +17,12 @@ use super::series_names::{droplet_series_name, load_balancer_series_name};
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet,
-    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock, SshKey,
-    TagSummary, Usage, Window,
+    NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage,
+    Window,
 };
 use crate::model::cluster::{
     Certificate, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries,
-    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolCondition, PoolEvent,
-    PoolStatus, Size,
+    LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, PoolMember, Size,
 };
 
 /// The largest page size that the API allows.
@@ -172,11 +171,7 @@ impl Client {
         self.series(request.with("lb_id", id), window).await
     }
 
-    async fn with_members(
-        &self,
-        mut pool: Pool,
-        status: PoolStatus,
-    ) -> Result<(Pool, PoolCondition)> {
+    async fn with_members(&self, pool: Pool) -> Result<Pool> {
         let request =
             ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
         let mut documents = match self.documents(&request, "droplets", PER_PAGE).await {
@@ -190,12 +185,9 @@ impl Client {
             !has_no_droplet_yet
         });
 
-        let mut condition = PoolCondition { status, ..PoolCondition::default() };
-        for member in self.parse_all::<wire::PoolMember, wire::MemberHealth>(&request, documents)? {
-            pool.members.insert(member.id, member.health);
-            condition.unhealthy_reasons.insert(member.id, member.unhealthy_reason);
-        }
-        Ok((pool, condition))
+        let members =
+            self.parse_all::<wire::PoolMember, (DropletId, PoolMember)>(&request, documents)?;
+        Ok(Pool { members: members.into_iter().collect(), ..pool })
     }
 
     async fn start_action(&self, request: ApiRequest) -> Result<ActionId> {
@@ -403,26 +395,10 @@ impl Cloud for Client {
         self.list::<wire::InvoiceItem, _>(request, "invoice_items", PER_PAGE).await
     }
 
-    async fn pool_members(&self) -> Result<Vec<DropletId>> {
-        Ok(self.pools().await?.into_iter().flat_map(|pool| pool.members.into_keys()).collect())
-    }
-
     async fn pools(&self) -> Result<Vec<Pool>> {
-        Ok(self.pool_listing().await?.pools)
-    }
-
-    async fn pool_listing(&self) -> Result<PoolListing> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
-        let pools: Vec<(Pool, PoolStatus)> =
-            self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
-        let reads = pools.into_iter().map(|(pool, status)| self.with_members(pool, status));
-
-        let mut listing = PoolListing::default();
-        for (pool, condition) in future::try_join_all(reads).await? {
-            listing.conditions.insert(pool.id.clone(), condition);
-            listing.pools.push(pool);
-        }
-        Ok(listing)
+        let pools = self.list::<wire::Pool, Pool>(request, "autoscale_pools", PER_PAGE).await?;
+        future::try_join_all(pools.into_iter().map(|pool| self.with_members(pool))).await
     }
 
     async fn pool_images(&self) -> Result<Vec<String>> {
@@ -444,10 +420,6 @@ impl Cloud for Client {
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
-        Ok(self.pool_changes(pool).await?.into_iter().map(|change| change.event).collect())
-    }
-
-    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
         let request = ApiRequest::get(&["droplets", "autoscale", pool, "history"], "droplet:read");
         self.list::<wire::PoolEvent, _>(request, "history", PER_PAGE).await
     }

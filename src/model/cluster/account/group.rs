@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool,
-    PoolCondition, Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag,
+    TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice;
 
@@ -22,8 +22,6 @@ pub struct Resources {
     pub balancers: Vec<LoadBalancer>,
     /// The Autoscale Pools. Empty if the token may not read them.
     pub pools: Vec<Pool>,
-    /// The condition of each pool, by the ID of the pool.
-    pub(crate) pool_conditions: BTreeMap<String, PoolCondition>,
 }
 
 /// What the droplets of a group have in common, in the order of the account page.
@@ -416,6 +414,7 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::cluster::PoolMember;
     use crate::model::cluster::{Health, Presence};
 
     fn resources(tags: &[&[&str]]) -> Resources {
@@ -484,13 +483,13 @@ mod tests {
             balancer("ingress", &[7]),
             balancer("idle", &[]),
         ];
-        let members = [(DropletId(2), Health::Healthy)].into();
+        let member = PoolMember { health: Health::Healthy, unhealthy_reason: String::new() };
         all.pools = vec![Pool {
             id: "1".to_owned(),
             name: "api".to_owned(),
             limits: Some((2, 8)),
-            targets: [].into(),
-            members,
+            members: [(DropletId(2), member)].into(),
+            ..Pool::default()
         }];
         let summary = |group: &Group| {
             format!(

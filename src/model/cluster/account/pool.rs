@@ -11,7 +11,7 @@ use crate::util::text::fit;
 
 const MAX_QUOTED_COLUMNS: usize = 160;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Pool {
     /// Its UUID.
     pub id: String,
@@ -20,8 +20,35 @@ pub struct Pool {
     pub limits: Option<(usize, usize)>,
     /// Its targets in percent.
     pub targets: BTreeMap<Metric, f64>,
-    /// Its droplets, with their health as the pool sees it.
-    pub members: BTreeMap<DropletId, Health>,
+    pub status: PoolStatus,
+    pub members: BTreeMap<DropletId, PoolMember>,
+    /// The changes of its size, in any order. A listing of the account only reads them if the status
+    /// is an error.
+    pub history: Option<Vec<PoolEvent>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum PoolStatus {
+    /// The pool is `active`, or reports no status.
+    #[default]
+    Normal,
+    Error,
+    /// Any other status, such as `deleting`.
+    Other(String),
+}
+
+/// What a pool says about one of its droplets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolMember {
+    pub health: Health,
+    /// DigitalOcean's own words. Empty if it gives none.
+    pub unhealthy_reason: String,
+}
+
+impl Pool {
+    pub(crate) fn last_failure(&self) -> Option<&PoolEvent> {
+        self.history.iter().flatten().filter(|event| event.has_failed).max()
+    }
 }
 
 impl fmt::Display for Pool {
@@ -41,7 +68,7 @@ impl fmt::Display for Pool {
 }
 
 /// A change of a pool's size.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PoolEvent {
     pub at: Timestamp,
     /// The number of droplets before the change.
@@ -50,52 +77,15 @@ pub struct PoolEvent {
     pub to: usize,
     /// Whether the change is known to have failed.
     pub has_failed: bool,
+    /// DigitalOcean's own words. Empty if it gives none.
+    pub error_reason: String,
 }
 
 impl fmt::Display for PoolEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = if self.has_failed { "failed to scale" } else { "scaled" };
-        write!(f, "The pool {verb} from {} to {}", self.from, plural(self.to, "droplet"))
-    }
-}
-
-/// A [`PoolEvent`] with the reason of its failure, which the released type lacks.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PoolChange {
-    pub(crate) event: PoolEvent,
-    /// DigitalOcean's own words. Empty if it gives none.
-    pub(crate) error_reason: String,
-}
-
-impl fmt::Display for PoolChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.event, quote_reason(&self.error_reason))
-    }
-}
-
-/// The status and the errors that a pool reports. The released [`Pool`] has no fields for them.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct PoolCondition {
-    pub status: PoolStatus,
-    /// DigitalOcean's own words about each member. Empty if it gives none.
-    pub unhealthy_reasons: BTreeMap<DropletId, String>,
-    /// The changes of its size, in any order. They are only read if the status is an error.
-    pub history: Vec<PoolChange>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum PoolStatus {
-    /// The pool is `active`, or reports no status.
-    #[default]
-    Normal,
-    Error,
-    /// Any other status, such as `deleting`.
-    Other(String),
-}
-
-impl PoolCondition {
-    pub fn last_failure(&self) -> Option<&PoolChange> {
-        self.history.iter().filter(|change| change.event.has_failed).max()
+        let reason = quote_reason(&self.error_reason);
+        write!(f, "The pool {verb} from {} to {}{reason}", self.from, plural(self.to, "droplet"))
     }
 }
 

@@ -31,7 +31,7 @@ use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
 use crate::control::worker::command::Command;
 use crate::io::cloud::{Cloud, CloudError};
-use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
+use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
 use crate::model::findings::{Level, Notice, WatchedProblems};
 
 /// How often the task checks what is due. It also is the shortest time between two batches, so that
@@ -46,7 +46,7 @@ enum AccountJob {
     ReadTeam(Option<String>),
     Measured(MetricResponses),
     Estimated(GroupId, Result<Savings, NoEstimate>),
-    ReadPoolHistory(usize, Result<Vec<PoolChange>, CloudError>),
+    ReadPoolHistory(usize, Result<Vec<PoolEvent>, CloudError>),
     FetchedDetail(DropletDetail),
 }
 
@@ -56,7 +56,7 @@ struct GroupMemory {
     changes: Changes,
     /// The group's notices at the last refresh, so that each one is only reported once.
     notices: Vec<Notice>,
-    pool_history: Vec<PoolChange>,
+    pool_history: Vec<PoolEvent>,
     /// The size of the pool when its history was requested.
     pool_size: Option<usize>,
 }
@@ -371,7 +371,7 @@ impl AccountTask {
         Arc::make_mut(&mut watched[WHOLE_ACCOUNT].group_notices).extend(group_errors);
     }
 
-    fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolChange>, CloudError>) {
+    fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolEvent>, CloudError>) {
         let memory = self.memories.entry(index).or_default();
         let cluster = &mut self.state.watched[index];
         let mut history = match history {
@@ -390,9 +390,9 @@ impl AccountTask {
             if is_known {
                 continue;
             }
-            let level = if entry.event.has_failed { Level::Error } else { Level::Info };
+            let level = if entry.has_failed { Level::Error } else { Level::Info };
             let kind = EventKind::Finding { level, droplet: None, text: entry.to_string() };
-            event::record(cluster, entry.event.at, kind);
+            event::record(cluster, entry.at, kind);
         }
         memory.pool_history = history;
     }

@@ -152,10 +152,10 @@ impl AccountTask {
     fn read_pool_history(&mut self, index: usize) {
         let Some(group) = &self.state.watched[index].group else { return };
         let Some(pool) = group.pool().cloned() else { return };
-        if let Some(condition) = self.state.resources.pool_conditions.get(&pool.id)
-            && !condition.history.is_empty()
+        if let Some(history) = pool.history
+            && !history.is_empty()
         {
-            self.add_pool_history(index, Ok(condition.history.clone()));
+            self.add_pool_history(index, Ok(history));
             return;
         }
 
@@ -168,7 +168,7 @@ impl AccountTask {
         self.memories.entry(index).or_default().pool_size = size;
         let cloud = Arc::clone(&self.cloud);
         self.jobs.spawn(async move {
-            AccountJob::ReadPoolHistory(index, cloud.pool_changes(&pool.id).await)
+            AccountJob::ReadPoolHistory(index, cloud.pool_history(&pool.id).await)
         });
     }
 

@@ -8,7 +8,7 @@ mod resources;
 mod series;
 
 pub use droplet::Droplet;
-pub use pool::{MemberHealth, Pool, PoolEvent, PoolMember};
+pub use pool::{Pool, PoolEvent, PoolMember};
 pub use resources::{
     Account, Action, Certificate, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag,
 };

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::lenient::{integer, optional, to_integer, to_number};
-use crate::model::cluster::{self, DropletId, Health, Metric, PoolChange, PoolStatus};
+use crate::model::cluster::{self, DropletId, Health, Metric, PoolStatus};
 
 #[derive(Deserialize)]
 pub struct Pool {
@@ -20,23 +20,23 @@ pub struct Pool {
     config: Value,
 }
 
-impl TryFrom<Pool> for (cluster::Pool, PoolStatus) {
+impl TryFrom<Pool> for cluster::Pool {
     type Error = String;
 
     fn try_from(Pool { id, name, status, config }: Pool) -> Result<Self, String> {
-        let pool = cluster::Pool {
-            limits: parse_limits(&config),
-            targets: parse_targets(&config),
-            name: if name.is_empty() { id.clone() } else { name },
-            id,
-            members: [].into(),
-        };
         let status = match status.as_str() {
             "active" | "" => PoolStatus::Normal,
             "error" => PoolStatus::Error,
             _ => PoolStatus::Other(status),
         };
-        Ok((pool, status))
+        Ok(Self {
+            limits: parse_limits(&config),
+            targets: parse_targets(&config),
+            name: if name.is_empty() { id.clone() } else { name },
+            id,
+            status,
+            ..Self::default()
+        })
     }
 }
 
@@ -86,14 +86,7 @@ pub struct PoolMember {
     unhealthy_reason: String,
 }
 
-/// What a pool says about one of its droplets.
-pub struct MemberHealth {
-    pub id: DropletId,
-    pub health: Health,
-    pub unhealthy_reason: String,
-}
-
-impl TryFrom<PoolMember> for MemberHealth {
+impl TryFrom<PoolMember> for (DropletId, cluster::PoolMember) {
     type Error = String;
 
     fn try_from(wire: PoolMember) -> Result<Self, String> {
@@ -102,7 +95,8 @@ impl TryFrom<PoolMember> for MemberHealth {
             "unhealthy" => Health::Unhealthy,
             _ => Health::Unknown,
         };
-        Ok(Self { id: DropletId(wire.droplet_id), health, unhealthy_reason: wire.unhealthy_reason })
+        let member = cluster::PoolMember { health, unhealthy_reason: wire.unhealthy_reason };
+        Ok((DropletId(wire.droplet_id), member))
     }
 }
 
@@ -117,16 +111,16 @@ pub struct PoolEvent {
     error_reason: String,
 }
 
-impl TryFrom<PoolEvent> for PoolChange {
+impl TryFrom<PoolEvent> for cluster::PoolEvent {
     type Error = String;
 
     fn try_from(wire: PoolEvent) -> Result<Self, String> {
-        let event = cluster::PoolEvent {
+        Ok(Self {
             at: wire.created_at,
             from: wire.current_instance_count,
             to: wire.desired_instance_count,
             has_failed: wire.status == "error",
-        };
-        Ok(Self { event, error_reason: wire.error_reason })
+            error_reason: wire.error_reason,
+        })
     }
 }
