@@ -11,7 +11,7 @@ use super::field::{Field, to_number, to_text};
 use super::input::Input;
 use super::program::{locate_program, parse_program};
 use crate::io::cloud::digitalocean::is_loopback;
-use crate::model::cluster::{Metric, MetricOrigin, OwnKind, ServerAccess};
+use crate::model::cluster::{Metric, MetricOrigin, OwnKind, PrometheusQuery};
 use crate::util::suggest::did_you_mean;
 
 const KINDS: [(&str, OwnKind); 3] =
@@ -85,9 +85,12 @@ fn parse_metric(
         );
     };
 
-    let metric = Metric::own(name, *kind, parse_access(table, resolve)?);
+    let metric = Metric::own(name, *kind);
+    let tenant = parse_tenant(table)?;
+    let ca_file = parse_ca_file(table)?.map(resolve);
     let target = parse_target(key, target, metric)?;
-    Ok(ConfiguredMetric { metric, target, origin: parse_origin(table, resolve)? })
+    let origin = parse_origin(table, tenant, ca_file, resolve)?;
+    Ok(ConfiguredMetric { metric, target, origin })
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -121,30 +124,32 @@ fn parse_target(key: &str, value: &Value, metric: Metric) -> Result<f64, String>
     }
 }
 
-fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<ServerAccess, String> {
-    let url = table.get("prometheus").and_then(Value::as_str);
-    let mut access = ServerAccess { tenant: None, ca_file: None };
-
-    if let Some(value) = table.get("tenant") {
-        let tenant = to_text(value).unwrap_or_default();
-        let is_word = !tenant.is_empty() && tenant.bytes().all(|byte| byte.is_ascii_graphic());
-        if url.is_none() || !is_word {
-            return Err("needs `prometheus` for its tenant, and a name without blanks".to_owned());
-        }
-        access.tenant = Some(tenant);
+fn parse_tenant(table: &Table) -> Result<Option<String>, &'static str> {
+    let Some(value) = table.get("tenant") else { return Ok(None) };
+    let tenant = to_text(value).unwrap_or_default();
+    let is_word = !tenant.is_empty() && tenant.bytes().all(|byte| byte.is_ascii_graphic());
+    if !table.get("prometheus").is_some_and(Value::is_str) || !is_word {
+        return Err("needs `prometheus` for its tenant, and a name without blanks");
     }
-
-    if let Some(value) = table.get("ca_file") {
-        let is_https = url.is_some_and(|url| url.to_ascii_lowercase().starts_with("https:"));
-        if !is_https || !value.is_str() {
-            return Err("needs `prometheus` with https for its ca_file, and a path".to_owned());
-        }
-        access.ca_file = value.as_str().map(resolve);
-    }
-    Ok(access)
+    Ok(Some(tenant))
 }
 
-fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<MetricOrigin, String> {
+fn parse_ca_file(table: &Table) -> Result<Option<&str>, &'static str> {
+    let Some(value) = table.get("ca_file") else { return Ok(None) };
+    let url = table.get("prometheus").and_then(Value::as_str);
+    let is_https = url.is_some_and(|url| url.to_ascii_lowercase().starts_with("https:"));
+    if !is_https || !value.is_str() {
+        return Err("needs `prometheus` with https for its ca_file, and a path");
+    }
+    Ok(value.as_str())
+}
+
+fn parse_origin(
+    table: &Table,
+    tenant: Option<String>,
+    ca_file: Option<PathBuf>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> Result<MetricOrigin, String> {
     let command = table.get("command");
     let server = table.get("prometheus");
     let query = table.get("query");
@@ -165,7 +170,9 @@ fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<Metr
     {
         let credentials_file = credentials.and_then(Value::as_str).map(resolve);
         let url = parse_url(url, credentials_file.is_some())?;
-        return Ok(MetricOrigin::Prometheus { url, query: query.clone(), credentials_file });
+        let query =
+            PrometheusQuery { url, expression: query.clone(), credentials_file, tenant, ca_file };
+        return Ok(MetricOrigin::Prometheus(query));
     }
 
     Err(r#"needs either command = […], or prometheus = "https://…" and query = "…""#.to_owned())

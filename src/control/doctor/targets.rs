@@ -1,7 +1,7 @@
 //! Targets and thresholds that no load can reach or that even an idle droplet exceeds.
 
 use super::{Diagnosis, Facts, Topic};
-use crate::model::cluster::{Busy, IDLE_FREE_MEMORY, Metric, MetricOrigin};
+use crate::model::cluster::{Busy, IDLE_FREE_MEMORY, Metric, MetricOrigin, PrometheusQuery};
 use crate::model::findings::Level;
 use crate::model::policy::Thresholds;
 
@@ -51,7 +51,9 @@ fn find_faults(facts: &Facts<'_>) -> Vec<TargetFault> {
 
 /// Finds a query that turns missing data into zero.
 fn check_query(metric: Metric, origin: &MetricOrigin) -> Option<Diagnosis> {
-    let MetricOrigin::Prometheus { query, .. } = origin else { return None };
+    let MetricOrigin::Prometheus(PrometheusQuery { expression: query, .. }) = origin else {
+        return None;
+    };
     let compact_query = query.split_whitespace().collect::<String>().to_lowercase();
     if !compact_query.contains("vector(0)") {
         return None;

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 
 use crate::io::cloud::Window;
 use crate::io::hook::Hooks;
-use crate::model::cluster::{Metric, MetricOrigin, Sample};
+use crate::model::cluster::{MetricOrigin, Sample};
 use crate::util::text::clean;
 
 /// How long a source may take.
@@ -55,12 +55,10 @@ pub enum SourceError {
     Several { count: usize, labels: String },
 }
 
-pub fn open(metric: Metric, origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc<dyn SampleSource> {
+pub fn open(origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc<dyn SampleSource> {
     match origin.clone() {
         MetricOrigin::Command(words) => Arc::new(command::CommandSource { words, hooks }),
-        MetricOrigin::Prometheus { url, query, credentials_file } => Arc::new(
-            prometheus::Prometheus::new(url, query, credentials_file, metric.server_access()),
-        ),
+        MetricOrigin::Prometheus(query) => Arc::new(prometheus::Prometheus::new(query)),
     }
 }
 

@@ -3,7 +3,7 @@
 //! A result does not say how old the samples behind it are. A server that has just restarted can answer
 //! with its last samples for up to five minutes, and those are taken for current ones.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::digitalocean::{
     cause as innermost_cause, install_cryptography, is_loopback, name_proxy,
 };
-use crate::model::cluster::{Sample, ServerAccess};
+use crate::model::cluster::{PrometheusQuery, Sample};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 use crate::util::input::read_small_file;
 use crate::util::sandbox::explain_io;
@@ -32,21 +32,13 @@ const TENANT_HEADER: &str = "X-Scope-OrgID";
 const TOKEN_PREFIXES: [&str; 3] = ["dop_v1_", "doo_v1_", "dor_v1_"];
 
 pub struct Prometheus {
-    url: String,
-    query: String,
-    credentials_file: Option<PathBuf>,
-    access: ServerAccess,
+    query: PrometheusQuery,
     client: OnceLock<Client>,
 }
 
 impl Prometheus {
-    pub fn new(
-        url: String,
-        query: String,
-        credentials_file: Option<PathBuf>,
-        access: ServerAccess,
-    ) -> Self {
-        Self { url, query, credentials_file, access, client: OnceLock::new() }
+    pub fn new(query: PrometheusQuery) -> Self {
+        Self { query, client: OnceLock::new() }
     }
 
     /// Returns the HTTP client. It is built on first use, and again after a failed attempt.
@@ -57,13 +49,13 @@ impl Prometheus {
 
         install_cryptography();
         let mut builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
-        if Url::parse(&self.url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
+        if Url::parse(&self.query.url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
             builder = builder.no_proxy();
         }
-        if self.url.starts_with("http:") {
+        if self.query.url.starts_with("http:") {
             // A server without TLS is on this machine or in a private network.
             builder = builder.no_proxy().tls_certs_only([]);
-        } else if let Some(path) = &self.access.ca_file {
+        } else if let Some(path) = &self.query.ca_file {
             builder = builder.tls_certs_only(read_authorities(path).await?);
         }
 
@@ -75,10 +67,11 @@ impl Prometheus {
 
     /// Returns the document of a successful response.
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
-        let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
+        let url = format!("{}/api/v1/{path}", self.query.url.trim_end_matches('/'));
         let client = self.client().await?;
-        let mut request = client.get(url).query(&[("query", &self.query)]).query(parameters);
-        if let Some(tenant) = &self.access.tenant {
+        let mut request =
+            client.get(url).query(&[("query", &self.query.expression)]).query(parameters);
+        if let Some(tenant) = &self.query.tenant {
             request = request.header(TENANT_HEADER, tenant);
         }
         let request = self.authorize(request).await?;
@@ -101,7 +94,7 @@ impl Prometheus {
 
     /// Adds the credentials. They are read each time, so that they can be rotated.
     async fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
-        let Some(path) = &self.credentials_file else { return Ok(request) };
+        let Some(path) = &self.query.credentials_file else { return Ok(request) };
         let text = read(path).await?;
         if TOKEN_PREFIXES.iter().any(|prefix| text.contains(prefix)) {
             return Err(unusable(path, "it contains a token of DigitalOcean"));
@@ -125,7 +118,7 @@ impl Prometheus {
             ""
         };
         let cause = name_proxy(error, &quote(&cause));
-        SourceError::Failed(format!("cannot reach {}: {cause}{advice}", self.url))
+        SourceError::Failed(format!("cannot reach {}: {cause}{advice}", self.query.url))
     }
 }
 
@@ -296,12 +289,12 @@ mod tests {
     async fn the_token_of_digitalocean_is_never_sent() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "dop_v1_0123\n").unwrap();
-        let source = Prometheus::new(
-            "http://127.0.0.1:1".to_owned(),
-            "up".to_owned(),
-            Some(file.path().to_owned()),
-            ServerAccess::default(),
-        );
+        let source = Prometheus::new(PrometheusQuery {
+            url: "http://127.0.0.1:1".to_owned(),
+            expression: "up".to_owned(),
+            credentials_file: Some(file.path().to_owned()),
+            ..PrometheusQuery::default()
+        });
         let error = source.current().await.unwrap_err().to_string();
         assert!(error.contains("a token of DigitalOcean") && !error.contains("0123"), "{error}");
     }

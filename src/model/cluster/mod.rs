@@ -45,8 +45,7 @@ pub use metrics::metric::{
     Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit,
 };
 pub use metrics::outliers::{Oddity, Outliers, Symptom};
-pub(crate) use metrics::own_metric::ServerAccess;
-pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric};
+pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric, PrometheusQuery};
 pub use metrics::responses::Responses;
 pub(crate) use metrics::responses::{FEW_ERRORS, FEW_RESPONSES};
 pub use metrics::series::{LabelledSeries, Sample, Series};

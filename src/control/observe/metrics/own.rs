@@ -91,7 +91,7 @@ impl Observer {
     pub(crate) fn with_custom_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let readers = origins.iter().map(|(metric, origin)| CustomMetricReader {
             metric: *metric,
-            source: sources::open(*metric, origin, Arc::clone(&self.hooks)),
+            source: sources::open(origin, Arc::clone(&self.hooks)),
             last: None,
             known_range: Duration::ZERO,
             gap_until: None,

@@ -15,22 +15,12 @@ pub enum OwnKind {
     Latency,
 }
 
-/// What a Prometheus server needs besides its address and credentials.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct ServerAccess {
-    /// The value of the header `X-Scope-OrgID`.
-    pub tenant: Option<String>,
-    /// The only authorities that are trusted.
-    pub ca_file: Option<PathBuf>,
-}
-
 /// The name and the kind of a user's metric.
 #[derive(Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OwnMetric {
     pub(super) name: String,
     pub(super) title: String,
     pub(super) kind: OwnKind,
-    access: ServerAccess,
 }
 
 /// Where the values of a user's metric come from.
@@ -38,27 +28,30 @@ pub struct OwnMetric {
 pub enum MetricOrigin {
     /// A program that prints a number, and its arguments.
     Command(Vec<String>),
-    /// A query that returns one value.
-    Prometheus {
-        /// The address of the server, without credentials.
-        url: String,
-        query: String,
-        /// A file with `USER:PASSWORD` or a bearer token.
-        credentials_file: Option<PathBuf>,
-    },
+    Prometheus(PrometheusQuery),
+}
+
+/// A query that returns one value, and the server that answers it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PrometheusQuery {
+    /// The address of the server, without credentials.
+    pub url: String,
+    pub expression: String,
+    /// A file with `USER:PASSWORD` or a bearer token.
+    pub credentials_file: Option<PathBuf>,
+    /// The value of the header `X-Scope-OrgID`.
+    pub tenant: Option<String>,
+    /// The only authorities that are trusted.
+    pub ca_file: Option<PathBuf>,
 }
 
 impl Metric {
     /// Returns a user's metric. Its name is never freed, so that metrics can be copied. Only
     /// reading a configuration calls this.
-    pub(crate) fn own(name: &str, kind: OwnKind, access: ServerAccess) -> Self {
+    pub(crate) fn own(name: &str, kind: OwnKind) -> Self {
         let title =
             if kind == OwnKind::Total { format!("{name}/droplet") } else { name.to_owned() };
-        Self::Own(Box::leak(Box::new(OwnMetric { name: name.to_owned(), title, kind, access })))
-    }
-
-    pub(crate) fn server_access(self) -> ServerAccess {
-        if let Self::Own(own) = self { own.access.clone() } else { ServerAccess::default() }
+        Self::Own(Box::leak(Box::new(OwnMetric { name: name.to_owned(), title, kind })))
     }
 
     pub(crate) fn own_kind(self) -> Option<OwnKind> {
