@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dropscale::cloud::digitalocean::{Client, ClientOptions};
 use dropscale::cloud::{ActionId, Cloud, NewDroplet, NewLoadBalancer, Window};
 use dropscale::cluster::{DropletId, DropletSeries, DropletStatus, LoadBalancerSeries};
-use dropscale::simulator::{Scenario, SimulatedCloud};
+use dropscale::simulator::{BaseImage, Scenario, SimulatedCloud};
 use jiff::Timestamp;
 
 use super::server::{EPOCH, Server};
@@ -164,6 +164,34 @@ async fn the_parts_of_a_new_cluster_are_equal() {
     both.server.pass(61);
     assert!(both.http.power_on(base.id).await.unwrap().is_none(), "it is on already");
     assert_eq!(agree!(both, cloud => cloud.droplet(base.id)).status, DropletStatus::Active);
+}
+
+#[tokio::test]
+async fn a_custom_image_and_a_load_balancer_with_https_are_equal() {
+    let both = Both::new("cluster = { plain = true }");
+    let certificate = both.server.api.world.with(|world| {
+        world.set_base_image(BaseImage::Custom);
+        world.add_certificate("shop", &[], 0)
+    });
+    let base = agree!(both, cloud => cloud.all_droplets()).remove(0);
+    assert!(base.image.unwrap().is_custom);
+
+    both.http.create_tag("web").await.unwrap();
+    let new = NewLoadBalancer {
+        name: "web-lb".to_owned(),
+        region: base.region,
+        vpc: base.vpc,
+        tag: "web".to_owned(),
+        port: 8080,
+        health_path: "/".to_owned(),
+        certificate_id: Some(certificate.id.clone()),
+    };
+    for creator in [&both.http as &dyn Cloud, &both.memory] {
+        let made = creator.create_load_balancer(&new).await.unwrap();
+        let read = agree!(both, cloud => cloud.load_balancer(&made.id));
+        assert_eq!(read.certificate_ids, [certificate.id.clone()].into());
+        assert_eq!(read.target_ports, [8080].into());
+    }
 }
 
 #[tokio::test]
