@@ -41,11 +41,6 @@ use super::{
 pub const MAX_NEW_DROPLETS: usize = 10;
 
 /// The cluster at one moment.
-///
-/// This struct is released and cannot grow, because other programs write it as a literal. What
-/// follows from its droplets and tags is a crate-private method, such as `preparation_time`. What
-/// has to be read or remembered is a field of `Observer`, or of `Review` if no decision
-/// needs it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Observation {
     /// The time, by the server's clock.

@@ -8,10 +8,6 @@ use serde::{Serialize, Serializer};
 use super::{Advice, Metric, Remedy, UNPREPARED_TAG, parse_preparation, short_list};
 
 /// Something that is missing from an observation. In JSON it is its text.
-///
-/// This enum is released and cannot grow, because other programs match on all of its variants. Do
-/// not give a variant a second meaning either. A new warning is a `NoticeKind` in
-/// `findings::notice`, and a new reader returns its own error type, such as `SnapshotUsesError`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Problem {
     /// No droplet has the cluster's tag.

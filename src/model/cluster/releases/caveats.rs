@@ -1,5 +1,5 @@
-//! What the result of a release has to say besides its verdict. The released record cannot grow, so
-//! this is a tag of its own, which earlier versions of dropscale ignore. Most releases need none.
+//! What the result of a release has to say besides its verdict. Earlier versions of dropscale must
+//! still read the record, so this is a tag of its own, which they ignore. Most releases need none.
 //!
 //! `dropscale-caveats:<prefix>:<number>:<time>:<errors>:<responses>:<letters>`
 
