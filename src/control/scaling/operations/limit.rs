@@ -67,7 +67,7 @@ fn describe(limits: TemporaryLimits, context: &PlanContext<'_>) -> Result<String
     ))
 }
 
-/// Warns about whatever allows fewer droplets than these limits, and about older versions.
+/// Warns about whatever allows fewer droplets than these limits.
 fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
     let PlanContext { observation, policy, .. } = *context;
     let mut warnings = Vec::new();

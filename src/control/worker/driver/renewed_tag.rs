@@ -129,14 +129,14 @@ impl RenewedTag {
 
     /// Writes the new tag before it deletes the old one, so that there is one at any moment.
     async fn renew(&mut self) {
-        let new_tags = self.new_tags();
-        self.tags.retain(|tag| !new_tags.contains(tag));
-        self.tags.extend_from_slice(&new_tags);
+        let new_tag = self.new_tag();
+        self.tags.retain(|tag| *tag != new_tag);
+        self.tags.push(new_tag.clone());
 
-        let problem = match timeout(WRITE_TIMEOUT, self.write(&new_tags)).await {
+        let problem = match timeout(WRITE_TIMEOUT, self.write(&new_tag)).await {
             Ok(Ok(())) => {
                 self.is_failing = false;
-                self.delete_oldest(self.tags.len() - new_tags.len()).await;
+                self.delete_oldest(self.tags.len() - 1).await;
                 return;
             }
             Ok(Err(error)) => error.to_string(),
@@ -152,31 +152,24 @@ impl RenewedTag {
         self.is_failing = true;
     }
 
-    fn new_tags(&self) -> Vec<String> {
+    fn new_tag(&self) -> String {
         let now = self.cloud.clock().now();
+        let nonce = self.nonce.clone();
         let host = host_name();
         let prefix = &self.spec.clone_prefix;
-        let waiting =
-            |urgency| WaitingPerson::new(now, urgency, self.nonce.clone(), &host).tag(prefix);
         match self.kind {
-            TagKind::Reservation => {
-                vec![Reservation::new(now, self.nonce.clone(), &host).tag(prefix)]
+            TagKind::Reservation => Reservation::new(now, nonce, &host).tag(prefix),
+            TagKind::WaitingPerson(urgency) => {
+                WaitingPerson::new(now, urgency, nonce, &host).tag(prefix)
             }
-            // Version 0.10.0 cannot read the tag of a rollback, but its addition has to be preempted.
-            TagKind::WaitingPerson(Urgency::Rollback) => {
-                vec![waiting(Urgency::Rollback), waiting(Urgency::Now)]
-            }
-            TagKind::WaitingPerson(urgency) => vec![waiting(urgency)],
         }
     }
 
-    async fn write(&self, tags: &[String]) -> Result<(), CloudError> {
-        for tag in tags {
-            self.cloud.add_tag(tag, self.base).await?;
-            if let Some(clone) = self.clone {
-                // This fails once the clone has been deleted.
-                let _ = self.cloud.tag_droplet(tag, clone).await;
-            }
+    async fn write(&self, tag: &str) -> Result<(), CloudError> {
+        self.cloud.add_tag(tag, self.base).await?;
+        if let Some(clone) = self.clone {
+            // This fails once the clone has been deleted.
+            let _ = self.cloud.tag_droplet(tag, clone).await;
         }
         Ok(())
     }

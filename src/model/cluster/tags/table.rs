@@ -468,8 +468,8 @@ const AUTOSCALING: &[TagKind] = &[
         read: |fields| WaitingPerson::from_fields(fields).map(TagValue::Waiting),
         carrier: Carrier::Base,
         meaning: "A person waits for the lock, so autoscaling starts no operation. With `now`, its \
-                  addition [steps aside](scaling.md#while-autoscaling-is-busy). A rollback writes \
-                  both `now` and `rollback`, for which a release steps aside too",
+                  addition [steps aside](scaling.md#while-autoscaling-is-busy). With `rollback`, \
+                  a release does too",
         end: "with that person's operation, or after 45 seconds without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

@@ -1,6 +1,5 @@
 //! A person who waits for the lock. Autoscaling starts no operation meanwhile, and for an urgent
-//! change, its addition is preempted. For a rollback, a release is too. Earlier versions ignore a
-//! tag that they cannot read.
+//! change, its addition is preempted. For a rollback, a release is too.
 
 use std::time::Duration;
 
