@@ -293,13 +293,9 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
     assert_eq!(site.versions(), ["web-20261230-0819"]);
 }
 
-/// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. The releases from ad08f45 to 090c306 have the same scripts.
+/// Droplets keep the scripts that were installed on them. Once the probe changes, `servers` has to
+/// test the released one too, as it does with the dispatcher.
 #[test]
-fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
-    assert_eq!(
-        include_str!("../released/3a12ce0/dispatch.sh"),
-        include_str!("../../assets/dispatch.sh")
-    );
-    assert_eq!(include_str!("../released/3a12ce0/probe.sh"), include_str!("../../assets/probe.sh"));
+fn the_probe_of_090c306_is_the_one_that_the_ssh_tests_run() {
+    assert_eq!(include_str!("../released/090c306/probe.sh"), include_str!("../../assets/probe.sh"));
 }

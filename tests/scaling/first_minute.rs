@@ -263,21 +263,13 @@ async fn after_a_slow_creation_silence_counts_from_the_boot() {
     assert!(is_reported().await, "{}", bench.findings().await);
 }
 
-#[derive(Debug, PartialEq)]
-enum Quirk {
-    /// User data runs a server in the foreground, and holds no lock of apt.
-    EndlessUserData,
-    /// The dispatcher of 0.3.0 does not say whether a hook is running.
-    OldDispatcher,
-}
-
+/// User data runs a server in the foreground, and holds no lock of apt.
 #[derive(Debug)]
-struct WithQuirk {
+struct EndlessUserData {
     hooks: Arc<dyn Hooks>,
-    quirk: Quirk,
 }
 
-impl Hooks for WithQuirk {
+impl Hooks for EndlessUserData {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.hooks.run(call)
     }
@@ -287,16 +279,13 @@ impl Hooks for WithQuirk {
         droplet: &Droplet,
         mark: &Nonce,
     ) -> BoxFuture<'static, Result<bool, HookError>> {
-        if self.quirk == Quirk::OldDispatcher {
-            return Box::pin(async { Err(HookError::NotAllowed) });
-        }
         self.hooks.is_running(droplet, mark)
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
         let is_wait =
             matches!(&call.command, HookCommand::Remote(line) if line.starts_with("cloud-init"));
-        if self.quirk == Quirk::EndlessUserData && is_wait {
+        if is_wait {
             return Box::pin(async move {
                 sleep(call.limit).await;
                 Err(HookError::TimedOut).into()
@@ -306,18 +295,14 @@ impl Hooks for WithQuirk {
     }
 }
 
-fn add_quirk(bench: &mut Bench, quirk: Quirk) {
-    let hooks = bench.hooks.take().unwrap();
-    bench.hooks = Some(Arc::new(WithQuirk { hooks, quirk }));
-}
-
 #[tokio::test(start_paused = true)]
 async fn user_data_that_never_ends_delays_the_preparation_once() {
     for exit_code in [0, 1] {
         let mut bench = workers(0, BACKLOG);
         let minute = FirstMinute { exit_code, ..FirstMinute::default() };
         let servers = with_servers(&mut bench, remote_hooks(TIMEOUT, true), minute);
-        add_quirk(&mut bench, Quirk::EndlessUserData);
+        let hooks = bench.hooks.take().unwrap();
+        bench.hooks = Some(Arc::new(EndlessUserData { hooks }));
 
         let start = Instant::now();
         let operation = bench.up().await;
@@ -327,35 +312,4 @@ async fn user_data_that_never_ends_delays_the_preparation_once() {
         assert_eq!(servers.log().preparations.len(), 1);
         assert!((TIMEOUT..TIMEOUT + MINUTE * 4).contains(&start.elapsed()));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn with_an_old_dispatcher_a_worker_drains_long_after_the_timeout_of_its_hook() {
-    let mut bench = workers(0, "target.cpu = 90");
-    let minute = FirstMinute { preparation: MINUTE * 10, ..FirstMinute::default() };
-    with_servers(&mut bench, remote_hooks(MINUTE * 4, true), minute);
-    bench.up().await;
-    add_quirk(&mut bench, Quirk::OldDispatcher);
-
-    let mut controller = bench.controller();
-    bench.autoscale(&mut controller, MINUTE * 7).await;
-    assert_eq!(bench.finishing(), ["web001"]);
-    bench.autoscale(&mut controller, MINUTE * 6).await;
-    assert_eq!(bench.names(), [""; 0]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn with_an_old_dispatcher_a_worker_of_a_killed_addition_drains_like_any_other() {
-    let mut bench = workers(0, "target.cpu = 90");
-    let minute = FirstMinute { preparation: MINUTE * 3, ..FirstMinute::default() };
-    with_servers(&mut bench, remote_hooks(TIMEOUT, true), minute);
-    timeout(MINUTE * 2, bench.up()).await.unwrap_err();
-    add_quirk(&mut bench, Quirk::OldDispatcher);
-    sleep(MINUTE * 6).await;
-    assert_eq!(text(&bench.run(Change::Recover).await), "web001 is serving");
-
-    sleep(MINUTE * 60).await;
-    bench.run(Change::Down(dropscale::scaling::Selection::Count(1))).await;
-    bench.autoscale(&mut bench.controller(), MINUTE * 4).await;
-    assert_eq!(bench.names(), [""; 0]);
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{DropletId, FailureClass};
+use dropscale::cluster::{Droplet, DropletId, FailureClass, Nonce};
 use dropscale::io::hook::{
     CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
 };
@@ -51,6 +51,10 @@ impl std::fmt::Debug for Preparing {
 impl Hooks for Preparing {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.workers.as_ref().unwrap().run(call)
+    }
+
+    fn is_running(&self, _: &Droplet, _: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+        async { Ok(false) }.boxed()
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {

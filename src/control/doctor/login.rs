@@ -118,10 +118,9 @@ async fn has_old_dispatcher(ssh: &Ssh, survey: &Survey) -> bool {
 
 fn explain_old_dispatcher(name: &str) -> Diagnosis {
     about_base(
-        Level::Warning,
+        Level::Error,
         format!("{name} has the dispatcher of 0.3.0"),
-        "Hooks run, but a queue worker can be deleted with its job: if `clone.prepare` outlasts \
-         its timeout, or if `printenv` fails there. Hooks also do not wait for cloud-init.",
+        "It refuses every hook.",
         "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run `dropscale \
          deploy`",
     )

@@ -49,7 +49,8 @@ pub enum HookError {
     /// The dispatcher on the droplet has refused the request.
     #[error(
         "the key does not allow this command. Compare its line in authorized_keys with the \
-         configuration"
+         configuration. If they agree, the dispatcher is outdated: install it again as in \
+         docs/hooks.md"
     )]
     NotAllowed,
     /// The connection broke after the command had started, so it may still be running.
@@ -116,14 +117,13 @@ pub trait Hooks: fmt::Debug + Send + Sync {
         async {}.boxed()
     }
 
-    /// Asks a droplet whether a command with this mark is still running there. The dispatcher of
-    /// 0.3.0 does not allow the question.
+    /// Asks a droplet whether a command with this mark is still running there.
     fn is_running(
         &self,
         _droplet: &Droplet,
         _mark: &Nonce,
     ) -> BoxFuture<'static, Result<bool, HookError>> {
-        async { Err(HookError::NotAllowed) }.boxed()
+        async { Err(HookError::CannotRun("SSH is not set up".to_owned())) }.boxed()
     }
 
     /// Runs a program for a droplet.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 
-use super::proof::{FOUND, RemoteRequest};
+use super::proof::{FOUND, find_request, run_request};
 use super::{Captured, Purpose, Ssh, SshError, StartError};
 use crate::io::hook::{
     CloneCall, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes, describe_failure,
@@ -61,7 +61,7 @@ impl Hooks for ConfiguredHooks {
             HookCommand::Local(words) => run_here(call.here(words)).boxed(),
             HookCommand::Remote(line) => {
                 let ssh = self.ssh();
-                let request = RemoteRequest::run(line, call.mark.as_ref());
+                let request = run_request(line, call.mark.as_ref());
                 Box::pin(async move {
                     ssh.run_hook(&call.droplet, request, call.limit, call.has_output).await
                 })
@@ -77,7 +77,7 @@ impl Ssh {
         droplet: &Droplet,
         mark: &Nonce,
     ) -> Result<bool, HookError> {
-        let request = RemoteRequest::find(mark);
+        let request = find_request(mark);
         let has_output = false;
         let end = self.run_hook(droplet, request, QUESTION_LIMIT, has_output).await;
 
@@ -96,7 +96,7 @@ impl Ssh {
     async fn run_hook(
         &self,
         droplet: &Droplet,
-        request: RemoteRequest,
+        request: String,
         limit: Duration,
         has_output: bool,
     ) -> HookEnd {

@@ -12,8 +12,8 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::proof::{self, RemoteRequest};
-use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
+use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError, proof};
+use crate::io::hook::HookError;
 use crate::model::cluster::Droplet;
 
 /// Limits the logins that are in progress. From 10 on, `sshd` drops some, and all of them may pass
@@ -91,31 +91,20 @@ impl From<SshError> for RemoteResult {
 impl Ssh {
     /// Logs in and starts a command in the user's shell.
     pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
-        Ok(self.log_in(droplet, after_ready(command).into()).await?)
+        Ok(self.log_in(droplet, after_ready(command)).await?)
     }
 
-    /// Logs in and starts a request, which must print [`READY`] first. The request's fallback is
-    /// less safe, so it is only sent if the dispatcher refuses the request.
+    /// Logs in and starts a request, which must print [`READY`] first.
     pub(super) async fn log_in(
         &self,
         droplet: &Droplet,
-        request: RemoteRequest,
+        request: String,
     ) -> Result<RemoteProcess, StartError> {
-        let started = self.send(droplet, request.script).await;
-        if matches!(started, Err(StartError::NotAllowed(_)))
-            && let Some(fallback) = request.fallback
-        {
-            return self.send(droplet, fallback).await;
-        }
-        started
-    }
-
-    async fn send(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, StartError> {
         let _permit = STARTING.acquire().await;
         let ssh = self.clone();
         let droplet = droplet.clone();
         let login = async {
-            let command = spawn_blocking(move || ssh.batch(&droplet, &script)).await;
+            let command = spawn_blocking(move || ssh.batch(&droplet, &request)).await;
             let command = command.map_err(|error| SshError::Start(error.to_string()))??;
             RemoteProcess::spawn(command.into())?.wait_for_login().await
         };
@@ -137,7 +126,7 @@ impl Ssh {
         line: &str,
         limit: Duration,
     ) -> Result<(), SshError> {
-        let process = self.log_in(droplet, RemoteRequest::trial(line)).await?;
+        let process = self.log_in(droplet, proof::trial_request(line)).await?;
         process.complete(Arc::default(), limit, future::pending()).await.exit.map(drop)
     }
 
@@ -149,16 +138,20 @@ impl Ssh {
         stop: impl Future<Output = ()>,
     ) -> RemoteResult {
         let mut stop = pin!(stop);
-        let request = RemoteRequest::run(&command.line, None);
+        let request = proof::run_request(&command.line, None);
         let started = tokio::select! {
             biased;
-            () = &mut stop => Err(SshError::Interrupted),
-            started = self.log_in(droplet, request) => started.map_err(SshError::from),
+            () = &mut stop => return SshError::Interrupted.into(),
+            started = self.log_in(droplet, request) => started,
         };
 
         match started {
             Ok(process) => process.complete(Arc::clone(&command.input), command.limit, stop).await,
-            Err(error) => error.into(),
+            // An outdated dispatcher refuses every command, and its own message does not say so.
+            Err(StartError::NotAllowed(_)) => {
+                SshError::Connection(HookError::NotAllowed.to_string()).into()
+            }
+            Err(error) => SshError::from(error).into(),
         }
     }
 }

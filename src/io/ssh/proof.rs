@@ -2,7 +2,7 @@
 //! own command instead of any other.
 //!
 //! Copies of `assets/dispatch.sh` on droplets compare these requests as text, so their form must
-//! never change. A new form needs the previous one as its fallback.
+//! never change, or everyone has to install the dispatcher again.
 
 use super::{Captured, join_for_any_shell};
 use crate::model::cluster::Nonce;
@@ -20,12 +20,6 @@ const RUN: &str = concat!(
     "echo dropscale-exit $?",
 );
 
-/// The script that 0.3.0 sent. If `printenv` fails, it runs nothing and reports success.
-const RELEASED_RUN: &str = concat!(
-    r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; "#,
-    "echo dropscale-exit $?",
-);
-
 /// The script that searches the arguments of all processes for a mark. It reports [`FOUND`] if one
 /// has the mark, 0 if none has, and 1 if `/proc` cannot be read.
 const FIND: &str = concat!(
@@ -37,39 +31,23 @@ const FIND: &str = concat!(
 
 pub(super) const FOUND: i32 = 75;
 
-/// What is sent to a droplet.
-pub(super) struct RemoteRequest {
-    pub script: String,
-    /// The same request for the dispatcher of 0.3.0.
-    pub fallback: Option<String>,
-}
-
-impl RemoteRequest {
-    /// Builds a request that runs a line in the user's shell, and then prints the proof. The mark
-    /// stays among the wrapper's arguments while the line runs.
-    pub fn run(line: &str, mark: Option<&Nonce>) -> Self {
-        let script = match mark {
-            Some(mark) => wrap(line, &[RUN, "sh", &format!("dropscale-mark-{mark}")]),
-            None => wrap(line, &[RUN]),
-        };
-        Self { script, fallback: Some(wrap(line, &[RELEASED_RUN])) }
-    }
-
-    /// Builds a request that checks whether the key may run a line, without running it.
-    pub fn trial(line: &str) -> Self {
-        wrap(line, &["echo dropscale-ready; echo dropscale-exit 0"]).into()
-    }
-
-    /// Asks whether a request with this mark is still running.
-    pub fn find(mark: &Nonce) -> Self {
-        format!("exec {}", join_for_any_shell(&["sh", "-c", FIND, "sh", &mark.to_string()])).into()
+/// Builds a request that runs a line in the user's shell, and then prints the proof. The mark
+/// stays among the wrapper's arguments while the line runs.
+pub(super) fn run_request(line: &str, mark: Option<&Nonce>) -> String {
+    match mark {
+        Some(mark) => wrap(line, &[RUN, "sh", &format!("dropscale-mark-{mark}")]),
+        None => wrap(line, &[RUN]),
     }
 }
 
-impl From<String> for RemoteRequest {
-    fn from(script: String) -> Self {
-        Self { script, fallback: None }
-    }
+/// Builds a request that checks whether the key may run a line, without running it.
+pub(super) fn trial_request(line: &str) -> String {
+    wrap(line, &["echo dropscale-ready; echo dropscale-exit 0"])
+}
+
+/// Builds a request that asks whether one with this mark is still running.
+pub(super) fn find_request(mark: &Nonce) -> String {
+    format!("exec {}", join_for_any_shell(&["sh", "-c", FIND, "sh", &mark.to_string()]))
 }
 
 fn wrap(line: &str, script_and_arguments: &[&str]) -> String {
@@ -101,7 +79,7 @@ mod tests {
 
     fn run(shell: &str, line: &str) -> (Option<i32>, Captured) {
         let output = Command::new(shell)
-            .args(["-c", &RemoteRequest::run(line, None).script])
+            .args(["-c", &run_request(line, None)])
             .env("SHELL", shell)
             .output()
             .unwrap();
@@ -143,17 +121,12 @@ mod tests {
     fn a_marked_command_is_found_until_it_ends() {
         let [mark, other] = [(); 2].map(|()| Nonce::new(fastrand::u64(..)));
         let find = |mark| {
-            let found = Command::new("/bin/sh")
-                .args(["-c", &RemoteRequest::find(mark).script])
-                .output()
-                .unwrap();
+            let found = Command::new("/bin/sh").args(["-c", &find_request(mark)]).output().unwrap();
             String::from_utf8(found.stdout).unwrap()
         };
         for line in ["read line", "true\nread line"] {
             let mut shell = Command::new("/bin/sh");
-            shell
-                .args(["-c", &RemoteRequest::run(line, Some(&mark)).script])
-                .env("SHELL", "/bin/sh");
+            shell.args(["-c", &run_request(line, Some(&mark))]).env("SHELL", "/bin/sh");
             let mut run = shell
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())

@@ -9,7 +9,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::process::{StartError, after_ready};
-use super::proof::RemoteRequest;
 use super::{RemoteProcess, Ssh, SshError};
 use crate::model::cluster::{Droplet, DropletId};
 
@@ -153,7 +152,7 @@ impl Failures {
             self.record_success();
             return;
         };
-        // Hooks send requests that an older dispatcher rejects. The login itself has worked.
+        // The login itself has worked, and the dispatcher may allow the other hooks.
         if purpose == Purpose::Hook && matches!(error, StartError::NotAllowed(_)) {
             self.record_success();
             return;
@@ -176,14 +175,14 @@ impl Ssh {
         droplet: &Droplet,
         command: &str,
     ) -> Result<RemoteProcess, SshError> {
-        Ok(self.log_in_unless_paused(droplet, Purpose::Stream, after_ready(command).into()).await?)
+        Ok(self.log_in_unless_paused(droplet, Purpose::Stream, after_ready(command)).await?)
     }
 
     pub(super) async fn log_in_unless_paused(
         &self,
         droplet: &Droplet,
         purpose: Purpose,
-        request: RemoteRequest,
+        request: String,
     ) -> Result<RemoteProcess, StartError> {
         PAUSES.attempt((droplet.id, &self.user), purpose, self.log_in(droplet, request)).await
     }

@@ -52,7 +52,7 @@ impl Workers {
         if key == Key::ReleasedDispatcher {
             workers
                 .0
-                .write("dropscale-dispatch", include_str!("../../released/1e8ab29/dispatch.sh"));
+                .write("dropscale-dispatch", include_str!("../../released/090c306/dispatch.sh"));
         }
         workers.configure(&Fleet::user(), settings);
         workers
@@ -111,13 +111,6 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
         up.expect("it did not end within 15s");
         drop(up);
         let output = workers.run("doctor --fix --yes");
-        if key == Key::ReleasedDispatcher {
-            return assert_eq!(
-                (workers.ran(LATER), workers.0.api.droplets().len()),
-                ("drain ".to_owned(), 1),
-                "{output}"
-            );
-        }
         assert_eq!(
             (workers.ran(LATER), workers.0.api.droplets().len()),
             (String::new(), 2),
@@ -137,7 +130,7 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
 #[test]
 #[ignore = "needs Linux and sshd"]
 fn a_busy_worker_is_not_idle_because_printenv_fails() {
-    for key in sample(2, [Key::Unrestricted, Key::Dispatcher]) {
+    for key in sample(2, [Key::Unrestricted, Key::Dispatcher, Key::ReleasedDispatcher]) {
         let workers = Workers::start(1, key, "");
         workers.0.write_program("web001/printenv", "exit 1");
         workers.hook("web001", "drain", "echo still busy >&2; exit 4");
@@ -151,34 +144,28 @@ fn a_busy_worker_is_not_idle_because_printenv_fails() {
 
 #[test]
 #[ignore = "needs Linux and sshd"]
-fn the_dispatcher_runs_a_request_of_the_last_release_without_printenv() {
-    let workers = Workers::start(0, Key::Dispatcher, "");
-    workers.0.write_program("base/printenv", "exit 1");
-    workers.hook("base", "drain", "exit 75");
-    let script = r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?"#;
-    let (mut ssh, addresses) = (Command::new(workers.0.path("ssh")), workers.0.addresses("base"));
-    ssh.args([
-        "-n",
-        "-q",
-        "-o",
-        "StrictHostKeyChecking=accept-new",
-        addresses.split(' ').next().unwrap(),
-    ]);
-    let output =
-        ssh.arg(format!("exec env 'DROPSCALE_COMMAND=drain' sh -c '{script}'")).output().unwrap();
-    assert_eq!(
-        (output.stdout, output.stderr),
-        (b"dropscale-ready\ndropscale-exit 75\n".to_vec(), Vec::new())
-    );
+fn an_outdated_dispatcher_runs_no_hook_and_has_to_be_installed_again() {
+    let workers = Workers::start(1, Key::Dispatcher, PREPARE);
+    workers.0.write("dropscale-dispatch", include_str!("../../released/1e8ab29/dispatch.sh"));
+
+    let diagnosis = workers.run("doctor --ssh");
+    assert!(diagnosis.contains("base has the dispatcher of 0.3.0"), "{diagnosis}");
+    for line in ["run --yes -- check", "down --yes", "up --yes"] {
+        let output = workers.run(line);
+        let words: Vec<&str> = output.split_whitespace().collect();
+        assert!(words.join(" ").contains("is outdated: install it again"), "{line}: {output}");
+    }
+    assert_eq!(["base", "web001", LATER].map(|name| workers.ran(name)), ["", "", ""]);
+    assert!(workers.0.api.droplets().contains(&"web001".to_owned()));
 }
 
 #[test]
 #[ignore = "needs Linux and sshd"]
-fn the_doctor_names_the_risk_of_the_released_dispatcher() {
+fn the_doctor_names_only_an_outdated_dispatcher() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, PREPARE);
         let is_named = || workers.run("doctor --ssh").contains("base has the dispatcher of 0.3.0");
-        assert_eq!(is_named(), key == Key::ReleasedDispatcher);
+        assert!(!is_named());
         if key == Key::Unrestricted {
             // Only the service's key is restricted.
             fs::create_dir(workers.0.path("base/.ssh")).unwrap();
@@ -209,7 +196,7 @@ fn a_clone_that_refuses_the_key_once_serves_soon() {
 #[ignore = "needs Linux and sshd"]
 fn hooks_wait_for_cloud_init() {
     for (settings, hook) in [(PREPARE, "prepare"), (CHECK, "check")] {
-        for key in [Key::Unrestricted, Key::Dispatcher] {
+        for key in [Key::Unrestricted, Key::Dispatcher, Key::ReleasedDispatcher] {
             let workers = Workers::start(0, key, settings);
             workers.0.write_program("later/cloud-init", r#"echo "cloud-init $*" >> ~/ran; exit 2"#);
             workers.spawn("up --yes").expect("web001 is serving");

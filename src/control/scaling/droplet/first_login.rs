@@ -25,7 +25,7 @@ pub enum NotReady {
 /// Waits until a login works and cloud-init has finished. Each gets at least `limit`.
 ///
 /// Only timeouts and faults of the connection count. Other errors can be harmless: an image may
-/// lack cloud-init, cloud-init fails for mere warnings, and an older dispatcher forbids the wait.
+/// lack cloud-init, and cloud-init fails for mere warnings.
 pub async fn wait_until_ready(
     work: &DropletWork<'_>,
     droplet: &Droplet,

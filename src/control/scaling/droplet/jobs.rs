@@ -290,8 +290,8 @@ async fn drain(
     hooks.run_for(CloneCall::drain(settings, spec, droplet, limit)).await.result
 }
 
-/// Asks the droplet whether `clone.prepare` is running. If the droplet cannot answer, as with the
-/// dispatcher of 0.3.0, assumes that the hook runs until its timeout has long passed.
+/// Asks the droplet whether `clone.prepare` is running. If the question cannot be run, that only
+/// counts as an error until the hook's timeout has long passed.
 async fn may_be_preparing(
     hooks: &dyn Hooks,
     settings: &SharedSettings,
@@ -305,7 +305,6 @@ async fn may_be_preparing(
     let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
 
     match hooks.is_running(droplet, &addition.nonce).await {
-        Err(HookError::NotAllowed) => Ok(!is_long_past),
         Err(HookError::CannotRun(_)) if is_long_past => Ok(false),
         answer => answer,
     }

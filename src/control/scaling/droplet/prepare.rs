@@ -100,8 +100,6 @@ fn failed(droplet: &Droplet, why: &str) -> OperationError {
 enum EarlierRun {
     Running,
     NotRunning,
-    /// The droplet's dispatcher does not allow this query.
-    Unknown,
 }
 
 /// The preparation of one clone.
@@ -166,11 +164,10 @@ impl Preparing<'_> {
     }
 
     /// Runs the hook once. A queue worker has the preparing tag for as long as a run may start its
-    /// jobs. The tag is of no use if the droplet cannot be asked about runs.
+    /// jobs.
     async fn run_marked(&self, earlier_run: EarlierRun) -> Result<HookEnd, OperationError> {
         let work = self.work;
-        if matches!(Form::of(&work.run.spec), Form::Balancer) || earlier_run == EarlierRun::Unknown
-        {
+        if matches!(Form::of(&work.run.spec), Form::Balancer) {
             work.check_lock().await?;
             return Ok(self.run_once().await);
         }
@@ -206,7 +203,6 @@ impl Preparing<'_> {
             match contact.attempt(hooks.is_running(self.droplet, &self.addition.nonce)).await {
                 Ok(true) => return Ok(EarlierRun::Running),
                 Ok(false) => return Ok(EarlierRun::NotRunning),
-                Err(HookError::NotAllowed) => return Ok(EarlierRun::Unknown),
                 Err(error) if error.is_of_connection() => {
                     let pause =
                         pause_or_give_up(self.work, &contact, error, self.preparation.timeout);
