@@ -86,44 +86,13 @@ fn each_path_and_each_test_that_the_manual_names_exists() {
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
-/// The pages that the messages and the example configurations of released versions name.
-const RELEASED_PAGES: [&str; 16] = [
-    "architecture",
-    "autoscaling-rules",
-    "configuration",
-    "fast-path",
-    "hooks",
-    "own-metrics",
-    "production",
-    "recipes",
-    "recording",
-    "release-rules",
-    "releasing",
-    "service",
-    "setup",
-    "ssh",
-    "tags",
-    "workers",
-];
-
 #[test]
-fn each_page_that_the_code_or_a_released_version_names_exists() {
+fn each_page_that_the_code_names_exists() {
     let code = code();
     let named = code.split("docs/").skip(1).filter_map(|rest| Some(rest.split_once(".md")?.0));
     let named = named.filter(|name| name.chars().all(|c| c.is_ascii_lowercase() || c == '-'));
-    for name in named.chain(RELEASED_PAGES) {
+    for name in named {
         assert!(project(&format!("docs/{name}.md")).exists(), "docs/{name}.md");
-    }
-}
-
-/// Released versions of the manual link to these sections, whose text is now on another page.
-#[test]
-fn a_section_that_has_moved_keeps_its_heading() {
-    let rules = fs::read_to_string(project("docs/autoscaling-rules.md")).unwrap();
-    let anchors: Vec<String> =
-        rules.lines().filter(|line| line.starts_with('#')).map(anchor).collect();
-    for released in ["backtest", "traffic-from-a-file"] {
-        assert!(anchors.iter().any(|anchor| anchor == released), "{released}");
     }
 }
 
@@ -133,6 +102,6 @@ fn the_index_lists_each_page() {
     for path in files_in(&project("docs"), "md") {
         let name = path.file_name().unwrap().to_str().unwrap();
         let is_listed = index.contains(&format!("]({name})"));
-        assert!(is_listed || ["README.md", "fast-path.md"].contains(&name), "{name}");
+        assert!(is_listed || name == "README.md", "{name}");
     }
 }

@@ -49,8 +49,7 @@ impl Topic {
         }
     }
 
-    /// Returns the part of the manual with the remedies. Released versions print these links too,
-    /// so the page has to keep its headings.
+    /// Returns the part of the manual with the remedies.
     pub fn link(self) -> String {
         let heading = match self {
             Self::Droplet => "the-survey",
