@@ -7,7 +7,6 @@ use std::time::Duration;
 use toml::Value;
 
 use super::duration::parse_duration;
-use super::renamed::current_value;
 use crate::config::keymap::Key;
 use crate::model::cluster::{Metric, Unit, format_duration};
 use crate::util::suggest::did_you_mean;
@@ -192,7 +191,6 @@ pub fn name_or_id(name: &'static str) -> Field<String> {
 
 pub fn one_of(name: &'static str, words: &'static [&'static str]) -> Field<String> {
     parsed(name, &format!("one of {}", words.join(", ")), move |text| {
-        let text = current_value(name, text);
         if words.contains(&text) {
             Ok(text.to_owned())
         } else {

@@ -10,7 +10,6 @@ use super::flags::Flags;
 use super::input::Input;
 use super::load::Config;
 use super::notify::{Subscription, notify};
-use super::renamed::{MergedAction, current_value, merged_actions};
 use crate::config::column::Column;
 use crate::config::keymap::{KeyOverride, Keymap};
 use crate::io::cloud::digitalocean::ApiUrl;
@@ -207,8 +206,7 @@ fn column_names() -> Vec<&'static str> {
 }
 
 fn column(name: &str) -> Result<Column, String> {
-    Column::from_key(current_value("columns", name))
-        .ok_or_else(|| did_you_mean(name, column_names()))
+    Column::from_key(name).ok_or_else(|| did_you_mean(name, column_names()))
 }
 
 pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
@@ -222,19 +220,13 @@ pub fn read_keymap(input: &mut Input<'_>) -> Keymap {
     keymap
 }
 
-/// Reads the keys of each action, also under the names that it had before it was merged.
 fn read_key_overrides(input: &mut Input<'_>, default: &Keymap) -> Vec<KeyOverride> {
     let mut overrides = Vec::new();
     for binding in default.listed_bindings() {
         let names: Vec<String> = binding.keys.iter().map(ToString::to_string).collect();
         let field = keys(binding.name).default(names).lenient();
         if let Some(keys) = input.read_given(&KEYS, field, &format!("{}.", binding.description)) {
-            overrides.push(KeyOverride { name: binding.name, keys, contexts: &[] });
-        }
-    }
-    for MergedAction { old_name, name, contexts } in merged_actions() {
-        if let Some(keys) = input.read_undocumented(&KEYS, &keys(old_name).lenient()) {
-            overrides.push(KeyOverride { name, keys, contexts });
+            overrides.push(KeyOverride { name: binding.name, keys });
         }
     }
     overrides

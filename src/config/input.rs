@@ -122,19 +122,12 @@ impl<'a> Input<'a> {
         field: Field<T>,
         doc: &str,
     ) -> Option<T> {
-        let value = self.read_undocumented(section, &field);
+        let given = self.find(section, &field);
+        let value = given.and_then(|(value, origin)| {
+            self.accept(section.key(field.name), &field, value, origin)
+        });
         self.record_field(section, field, doc);
         value
-    }
-
-    /// Like [`Self::read_given`], for a setting that the documentation does not contain.
-    pub fn read_undocumented<T: 'static>(
-        &mut self,
-        section: &Section,
-        field: &Field<T>,
-    ) -> Option<T> {
-        let (value, origin) = self.find(section, field)?;
-        self.accept(section.key(field.name), field, value, origin)
     }
 
     fn find<T>(&self, section: &Section, field: &Field<T>) -> Option<(Value, Origin)> {

@@ -18,7 +18,6 @@ use super::input::{Input, Setting};
 use super::notify::{Notify, Receiver, Subscription};
 use super::problem::{ConfigError, ConfigErrors, Origin};
 use super::program::locate_program;
-use super::renamed::rename_settings;
 use super::structure;
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
@@ -230,8 +229,7 @@ fn read(
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
     let text = &toml_text::normalize(text);
     let file = SourceFile::new(&name, text);
-    let (mut root, syntax_errors) = DeTable::parse_recoverable(text);
-    rename_settings("", root.get_mut());
+    let (root, syntax_errors) = DeTable::parse_recoverable(text);
     let mut input = Input::new(&file, Some(root.get_ref()), None, Some(environment));
     structure::check(&mut input, root.get_ref());
 

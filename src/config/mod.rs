@@ -2,10 +2,9 @@
 //!
 //! `cluster`, `policy`, `hooks` and `global` declare the settings. Each declaration is used to read
 //! the value, to show it in `info`, and to write the example file and docs/configuration.md.
-//! `input` finds the values, `field` holds the types of settings, `moment` parses times, `renamed`
-//! maps names of earlier versions to current ones, `structure` reports unknown names, and `load`
-//! puts everything together. `token`, `doctl` and `env_file` find the API token, and `permissions`
-//! checks who else can change or read a file.
+//! `input` finds the values, `field` holds the types of settings, `moment` parses times,
+//! `structure` reports unknown names, and `load` puts everything together. `token`, `doctl` and
+//! `env_file` find the API token, and `permissions` checks who else can change or read a file.
 
 mod alert_event;
 mod cluster;
@@ -33,7 +32,6 @@ mod policy;
 mod problem;
 mod program;
 mod release;
-mod renamed;
 mod schedule;
 mod service_files;
 mod structure;
@@ -62,7 +60,6 @@ pub(crate) use notify::Subscription;
 pub use notify::{Notify, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};
-pub use renamed::current_value;
 pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};
 pub(crate) use variables::VariableSettings;

@@ -7,7 +7,6 @@ use super::field::{FieldInfo, Section};
 use super::input::Input;
 use super::load::fields;
 use super::problem::ConfigError;
-use super::renamed::merged_actions;
 use crate::util::suggest::did_you_mean;
 
 /// The names that other autoscalers use, normalised by `plain_word`, and our name for each.
@@ -80,7 +79,7 @@ pub fn check(input: &mut Input<'_>, root: &DeTable<'_>) {
 }
 
 /// Returns the name of a table or setting in the documentation, such as `clusters.NAME.timing`.
-pub fn child_path(path: &str, name: &str) -> String {
+fn child_path(path: &str, name: &str) -> String {
     match path {
         "" => name.to_owned(),
         "clusters" => "clusters.NAME".to_owned(),
@@ -142,9 +141,7 @@ impl Checker<'_, '_> {
     }
 
     fn is_setting(&self, path: &str, name: &str) -> bool {
-        let is_old_action = path == KEYS && merged_actions().any(|action| action.old_name == name);
-        is_old_action
-            || self.fields.iter().any(|field| field.name == name && field.section.path() == path)
+        self.fields.iter().any(|field| field.name == name && field.section.path() == path)
     }
 
     fn named_sections(&self) -> impl Iterator<Item = &'static Section> {
@@ -174,7 +171,10 @@ impl Checker<'_, '_> {
         if let Some(section) = self.named_sections().find(|section| section.name == name) {
             return format!(". Write [{}]", section.path());
         }
-        if let Some(field) = self.fields.iter().find(|field| field.name == name) {
+        // A table such as `[cluster.web]` is no misplaced key binding, although an action has its name.
+        if let Some(field) = self.fields.iter().find(|field| field.name == name)
+            && !(value.is_table() && field.section.name == KEYS)
+        {
             return match field.section.path().as_str() {
                 "" => ". It belongs at the top of the file".to_owned(),
                 section => format!(". It belongs in the table [{section}]"),

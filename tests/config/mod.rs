@@ -152,19 +152,32 @@ fn a_setting_can_be_given_without_those_that_must_fit_it() {
 }
 
 #[test]
-fn the_table_of_clusters_may_be_in_the_singular() {
+fn the_table_of_clusters_must_be_in_the_plural() {
     let text = fs::read_to_string(folder("valid/minimal.toml"))
         .unwrap()
         .replace("[clusters.", "[cluster.");
-    let config = parse_str(&text, "my.toml").unwrap();
-    assert_eq!((config.cluster().spec.name.as_str(), config.warnings.len()), ("web", 0));
-    let both = format!("{text}\n[clusters.api]\ntag = 'api'\n");
-    assert!(
-        parse_str(&both, "my.toml")
-            .unwrap_err()
-            .to_string()
-            .contains("unknown setting \"cluster\"")
-    );
+    let error = parse_str(&text, "my.toml").unwrap_err().to_string();
+    assert!(error.contains(r#"unknown setting "cluster": did you mean "clusters"?"#), "{error}");
+}
+
+#[test]
+fn the_key_of_the_overview_leaves_that_of_the_clusters_alone() {
+    let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap();
+    let config = parse_str(&format!("{text}\n[keys]\noverview = 'F9'\n"), "my.toml").unwrap();
+
+    let table = config.keymap.markdown();
+    let row = |name: &str| table.lines().find(|row| row.ends_with(&format!("`{name}` |"))).unwrap();
+    assert!(row("overview").starts_with("| `f9` |"), "{table}");
+    assert!(row("clusters").starts_with("| `o` |"), "{table}");
+}
+
+#[test]
+fn the_column_of_notes_can_be_selected() {
+    let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap();
+    let config = parse_str(&format!("columns = ['note']\n{text}"), "my.toml").unwrap();
+
+    let columns = config.columns.unwrap();
+    assert_eq!((columns.len(), columns[0].key()), (1, "note"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::error::ErrorKind;
 use dropscale::app::commands::command_line;
-use dropscale::config::{current_value, parse_str};
+use dropscale::config::parse_str;
 use dropscale::simulator::Flaw;
 use dropscale::tui::Theme;
 use jiff::Timestamp;
@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::commands::program;
+use crate::common::files_in;
 use crate::launcher;
 use crate::release::site::Site;
 use crate::sample::sample;
@@ -27,30 +28,20 @@ const NAMES: [&str; 5] = [
 ];
 
 #[test]
-fn everything_for_a_released_version_still_works() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let folders = fs::read_dir(root)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.join("commands.txt").exists());
-    let mut faults = Vec::new();
-    for folder in folders {
-        // `{id}` is the ID of a droplet.
-        let read =
-            |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let mut found = check_settings(&read("config.example.toml"), &read("values.txt"));
-        found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
-        let commands = read("commands.txt");
-        let commands =
-            || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
-        found.extend(commands().filter_map(|(command, _)| check_syntax(command)));
-        for (command, fields) in sample(11, commands().filter(|(_, fields)| !fields.is_empty())) {
-            found.extend(
-                check_fields(command, fields, &read("journal.jsonl"))
-                    .map(|fault| format!("{command}: {fault}")),
-            );
+fn everything_for_the_last_release_still_works() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/090c306");
+    let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+    Theme::load(&folder.join("theme.toml")).unwrap();
+
+    let mut faults = check_settings(&read("config.example.toml"), &read("values.txt"));
+    for line in read("commands.txt").lines() {
+        let (command, fields) = line.split_once(" -> ").unwrap_or((line, ""));
+        faults.extend(check_syntax(command));
+        if !fields.is_empty()
+            && let Some(fault) = check_fields(command, fields, &read("journal.jsonl"))
+        {
+            faults.push(format!("{command}: {fault}"));
         }
-        faults.extend(found.into_iter().map(|fault| format!("{}: {fault}", folder.display())));
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
@@ -104,9 +95,7 @@ fn check_configuration(text: &str) -> Option<String> {
         Ok(config) if !last.starts_with("clusters.") && !config.warnings.is_empty() => {
             Some(format!("{last}: {:?}", config.warnings))
         }
-        Ok(config) => {
-            Theme::named(current_value("theme", &config.theme)).err().map(|error| error.to_string())
-        }
+        Ok(config) => Theme::named(&config.theme).err().map(|error| error.to_string()),
     }
 }
 
@@ -186,6 +175,19 @@ fn the_journal_of_0150406_is_read_whole() {
 #[test]
 fn the_journal_of_090c306_is_read_whole() {
     assert_read_whole(include_str!("../released/090c306/state/journal.jsonl"));
+}
+
+#[test]
+fn the_short_journal_of_each_release_is_read_whole() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    let mut journals = files_in(&root, "jsonl");
+    journals.retain(|path| path.parent().unwrap().parent() == Some(&root));
+    assert!(!journals.is_empty());
+
+    for path in sample(4, journals) {
+        // `{id}` is the ID of a droplet.
+        assert_read_whole(&fs::read_to_string(path).unwrap().replace("{id}", "3164002"));
+    }
 }
 
 fn assert_read_whole(journal: &str) {

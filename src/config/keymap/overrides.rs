@@ -19,8 +19,6 @@ pub struct KeyOverride {
     pub name: &'static str,
     /// The action's new keys. Without any, it is only available in the command palette.
     pub keys: Vec<Key>,
-    /// If not empty, the keys only apply in these contexts, and the action keeps its usual ones.
-    pub contexts: &'static [KeyContext],
 }
 
 /// A key that cannot be bound to an action.
@@ -111,16 +109,11 @@ impl Keymap {
     }
 }
 
-fn apply_overrides(bindings: &mut Vec<Binding>, overrides: &[KeyOverride]) {
-    for KeyOverride { name, keys, contexts } in overrides {
-        let Some(binding) = bindings.iter_mut().find(|binding| binding.name == *name) else {
-            continue;
-        };
-        let custom = Binding { keys: Cow::Owned(keys.clone()), is_custom: true, ..binding.clone() };
-        if contexts.is_empty() {
-            *binding = custom;
-        } else {
-            bindings.push(Binding { contexts, ..custom });
+fn apply_overrides(bindings: &mut [Binding], overrides: &[KeyOverride]) {
+    for KeyOverride { name, keys } in overrides {
+        if let Some(binding) = bindings.iter_mut().find(|binding| binding.name == *name) {
+            binding.keys = Cow::Owned(keys.clone());
+            binding.is_custom = true;
         }
     }
 }
@@ -226,11 +219,7 @@ mod tests {
     fn new_keys(name: &str, keys: &[&str]) -> KeyOverride {
         let keymap = Keymap::default();
         let name = keymap.bindings.iter().find(|binding| binding.name == name).unwrap().name;
-        KeyOverride {
-            name,
-            keys: keys.iter().map(|key| key.parse().unwrap()).collect(),
-            contexts: &[],
-        }
+        KeyOverride { name, keys: keys.iter().map(|key| key.parse().unwrap()).collect() }
     }
 
     /// Returns the keymap if there are no conflicts.
@@ -311,17 +300,6 @@ mod tests {
             keymap.format_keys(keymap.bindings.iter().find(|binding| binding.name == name).unwrap())
         };
         assert_eq!([keys("refresh"), keys("chart"), keys("move_up")], ["c / k / !", "", "up"]);
-    }
-
-    #[test]
-    fn a_key_can_be_added_in_one_context() {
-        let keymap = keymap(&[KeyOverride {
-            contexts: &[KeyContext::Dialog],
-            ..new_keys("open", &["space"])
-        }]);
-        assert_eq!(press(&keymap, KeyContext::Dialog, false, "space"), Some(KeyAction::Open));
-        assert_eq!(press(&keymap, KeyContext::Dialog, false, "enter"), Some(KeyAction::Open));
-        assert_eq!(press(&keymap, KeyContext::Page, false, "space"), Some(KeyAction::Pause));
     }
 
     #[test]
@@ -449,11 +427,11 @@ mod tests {
                 .into_iter()
                 .filter_map(|(at, keys)| {
                     let keys = keys.iter().map(|key| key.parse()).collect::<Result<_, _>>().ok()?;
-                    Some(KeyOverride { name: default.bindings.get(at)?.name, keys, contexts: &[] })
+                    Some(KeyOverride { name: default.bindings.get(at)?.name, keys })
                 })
                 .collect();
             let (keymap, conflicts) = default.with_overrides(&overrides);
-            for KeyOverride { name, keys, .. } in &overrides {
+            for KeyOverride { name, keys } in &overrides {
                 let binding = keymap.bindings.iter().find(|binding| binding.name == *name).unwrap();
                 for key in keys {
                     let is_reported = conflicts

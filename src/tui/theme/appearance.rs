@@ -47,7 +47,6 @@ impl ThemeChoice {
     pub fn load(path: &Path) -> Result<Self, ThemeError> {
         #[derive(Deserialize)]
         struct Greys {
-            #[serde(alias = "faint")]
             label: Option<IgnoredAny>,
             border: Option<IgnoredAny>,
         }
@@ -171,7 +170,7 @@ mod tests {
     fn behind_tmux_only_the_greys_that_a_file_leaves_out_are_lightened() {
         for (text, expected) in [
             ("label = 243\nborder = 241", [243, 241]),
-            ("faint = 243", [243, 244]),
+            ("label = 243", [243, 244]),
             ("ok = 34", [244, 244]),
         ] {
             let theme = in_terminal(own(text), "tmux-256color").theme(None);

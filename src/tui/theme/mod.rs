@@ -82,8 +82,7 @@ pub(super) fn names_palette(term: &str) -> bool {
     NAMES.iter().any(|name| term.contains(name))
 }
 
-/// The styles of the screen. Colour is never the only sign. A theme file has the same fields, also
-/// with the names of earlier versions.
+/// The styles of the screen. Colour is never the only sign. A theme file has the same fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Theme {
@@ -91,28 +90,28 @@ pub struct Theme {
     #[serde(deserialize_with = "style::deserialize")]
     pub text: Style,
     /// Labels, units, thresholds, and everything else that matters less.
-    #[serde(deserialize_with = "style::deserialize", alias = "faint")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub label: Style,
     #[serde(deserialize_with = "style::deserialize")]
     pub border: Style,
     /// Healthy or completed.
-    #[serde(deserialize_with = "style::deserialize", alias = "good")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub ok: Style,
     /// Something to look at.
-    #[serde(deserialize_with = "style::deserialize", alias = "attention")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub warning: Style,
     /// Something failed.
-    #[serde(deserialize_with = "style::deserialize", alias = "bad")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub error: Style,
     /// Values that need nothing to be done, and their charts.
-    #[serde(deserialize_with = "style::deserialize", alias = "data")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub calm: Style,
     /// Values beyond the threshold, and their charts. They are no errors, because dropscale adds
     /// droplets then.
-    #[serde(deserialize_with = "style::deserialize", alias = "threshold")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub busy: Style,
     /// The number of droplets, and scaling.
-    #[serde(deserialize_with = "style::deserialize", alias = "strong")]
+    #[serde(deserialize_with = "style::deserialize")]
     pub capacity: Style,
     /// The selected row and the selected button.
     #[serde(deserialize_with = "style::deserialize")]

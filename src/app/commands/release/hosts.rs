@@ -53,7 +53,6 @@ enum HostsFormat {
     /// The output of an inventory script
     Ansible,
     /// A file for ssh -F, or for Include
-    #[value(alias = "ssh_config")]
     SshConfig,
 }
 

@@ -21,7 +21,7 @@ use crate::app::program::subject::Unconfigured;
 use crate::app::program::token_expiry::expiry_warning;
 use crate::app::program::unfinished::{not_carried_out, not_sent, unfinished};
 use crate::config::keymap::PageName;
-use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
+use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags};
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{
     self, AccountSetup, AppState, ClusterSetup, Command, Handle, Reviews, Setup, SharedCache,
@@ -412,7 +412,7 @@ fn theme(
     if user_theme.exists() {
         ThemeChoice::load(&user_theme)
     } else {
-        Theme::named(current_value("theme", name)).map(ThemeChoice::of)
+        Theme::named(name).map(ThemeChoice::of)
     }
 }
 

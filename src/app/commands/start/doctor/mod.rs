@@ -528,8 +528,6 @@ fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
 
 fn check_document(diagnosis: &Diagnosis) -> Value {
     let mut check = json!(diagnosis);
-    // Scripts for earlier versions read these keys.
-    check["text"] = diagnosis.problem.as_str().into();
     check["is_wasted"] = (diagnosis.monthly.is_some() || diagnosis.unpriced > 0).into();
     check
 }
