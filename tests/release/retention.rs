@@ -38,11 +38,16 @@ impl Bench {
         }
     }
 
-    /// Releases a new snapshot, and returns the names of those that this has deleted.
-    async fn deleted_by_release(&self, keep: usize) -> Vec<String> {
-        let snapshots = SnapshotRetention { keep: Some(keep), configured: Vec::new() };
+    fn reload_retention(&self, keep: Option<usize>, configured: &[&str]) {
+        let configured = configured.iter().map(ToString::to_string).collect();
+        let snapshots = SnapshotRetention { keep, configured };
         let settings = ClusterSettings { snapshots, ..ClusterSettings::default() };
         self.settings.update([(self.spec.name.clone(), settings)]);
+    }
+
+    /// Releases a new snapshot, and returns the names of those that this has deleted.
+    async fn deleted_by_release(&self, keep: usize) -> Vec<String> {
+        self.reload_retention(Some(keep), &[]);
         self.take(&["new"]).await;
 
         let before = self.look().await;
@@ -95,5 +100,25 @@ async fn a_snapshot_whose_record_is_missing_keeps_its_place() {
         bench.take(&["untried1", "untried2"]).await;
         bench.delete_record_of(missing);
         assert_eq!(bench.deleted_by_release(10).await, ["untried1"], "{missing}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_during_a_release_can_save_a_snapshot() {
+    let cases: [(_, &[&str], &[&str]); 3] =
+        [(None, &[], &[]), (Some(3), &[], &["early1"]), (Some(2), &["early1"], &["early2"])];
+    for (keep, configured, expected) in cases {
+        let bench = cluster(1, "");
+        bench.take(&["early1", "early2", "early3"]).await;
+        let reload = async {
+            while bench.count() < 3 {
+                sleep(MINUTE / 60).await;
+            }
+            bench.reload_retention(keep, configured);
+        };
+
+        let (deleted, ()) = tokio::join!(bench.deleted_by_release(2), reload);
+
+        assert_eq!(deleted, expected, "{keep:?} {configured:?}");
     }
 }

@@ -29,6 +29,7 @@ mod put_back;
 pub mod reboot;
 mod recheck;
 mod records;
+mod reload;
 mod replacement;
 mod responses;
 mod seed;

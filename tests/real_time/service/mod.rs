@@ -384,6 +384,21 @@ fn a_changed_configuration_applies_by_itself() {
 }
 
 #[test]
+fn a_reload_gives_a_running_control_loop_its_new_hook() {
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Started");
+    let path = service.home.path().join("config.toml");
+    let config = fs::read_to_string(&path).unwrap();
+    fs::write(&path, format!("{config}[clusters.web.clone]\nprepare = 'true'\n")).unwrap();
+
+    service.signal(Signal::HUP);
+
+    poll::until("the hook's tag", || api.tags("base", "dropscale:prepare:").len() == 1);
+    service.stop();
+}
+
+#[test]
 fn a_systemd_that_does_not_read_stops_nothing() {
     let api = Api::new(0, 0.05);
     let mut service = Service::start(&api, &cluster("web", "web"), &[]);

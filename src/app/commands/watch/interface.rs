@@ -523,6 +523,55 @@ mod tests {
     use super::*;
     use crate::app::commands::Cli;
 
+    /// Returns true if a reload from one cluster's settings to the others restarts its task.
+    fn restarts(old: &str, new: &str) -> bool {
+        let parse = |settings: &str| {
+            let text = format!(
+                "default_cluster = 'web'\n[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\n\
+                 snapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = false\n{settings}"
+            );
+            config::ProgramConfig::parse(&text, "config.toml").unwrap().config
+        };
+        !update_clusters(&mut parse(old), &parse(new)).is_empty()
+    }
+
+    #[test]
+    fn a_reload_restarts_no_task_for_settings_that_apply_at_once() {
+        let other_cluster = "[clusters.api]\ntag = 'api'\nbase_droplet = 'api-base'\n\
+                             snapshot = 'api'\nclone_prefix = 'api'\nload_balancer = 'lb'";
+        for (old, new) in [
+            ("", "record = true"),
+            ("", "scale_on_errors = false"),
+            ("", "release.keep_snapshots = 3"),
+            ("", "clone.prepare = 'true'"),
+            ("clone.prepare = { ssh = 'fetch' }", ""),
+            ("clone.prepare = 'true'", "clone.prepare = 'false'\nclone.prepare_timeout = '1m'"),
+            ("clone.check = { ssh = 'check 1' }", "clone.check = { ssh = 'check 2' }"),
+            ("clone.drain = { ssh = 'drain 1' }", "clone.drain = { ssh = 'drain 2' }"),
+            ("", other_cluster),
+        ] {
+            assert!(!restarts(old, new), "{old} to {new}");
+        }
+    }
+
+    #[test]
+    fn a_reload_restarts_the_task_for_other_settings() {
+        assert!(restarts("", "max = 9") && restarts("", "clone.drain_timeout = '1m'"));
+        for (one, other) in [
+            (None, "'run'"),
+            (None, "{ ssh = 'run' }"),
+            (Some("['run', '1']"), "['run', '2']"),
+            (Some("'run'"), "{ ssh = 'run' }"),
+            (Some("{ ssh = 'run' }"), "{ ssh = 'walk' }"),
+        ] {
+            for hook in ["check", "drain"] {
+                let one = one.map(|value| format!("clone.{hook} = {value}")).unwrap_or_default();
+                let other = format!("clone.{hook} = {other}");
+                assert!(restarts(&one, &other) && restarts(&other, &one), "{one} and {other}");
+            }
+        }
+    }
+
     #[test]
     fn themes_are_found_by_name_and_by_path() {
         let home = tempfile::tempdir().unwrap();

@@ -1,0 +1,191 @@
+//! Which settings a reload changes for work that is running. `prepare` has the test for its hook,
+//! and `release::retention` those for snapshots.
+
+use std::future::ready;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use dropscale::cluster::ClusterSpec;
+use dropscale::hook::{
+    CloneCall, ClusterSettings, FailedClone, HookCall, HookCommand, HookEnd, HookError, Hooks,
+};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::sleep;
+
+use super::bench::{Bench, EPOCH};
+use super::reboot::room::busy_cluster;
+use super::reboot::text;
+use crate::jobs::workers;
+use crate::release::driver::{MINUTE, cluster};
+
+/// Notes what it is asked for. Only the programs named `old` fail.
+#[derive(Debug, Default)]
+struct Witness {
+    /// The commands that have run, without repetitions.
+    commands: Mutex<Vec<HookCommand>>,
+    /// The clones whose final logs were kept.
+    recorded: Mutex<Vec<String>>,
+}
+
+impl Hooks for Witness {
+    fn run(&self, _: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        async { Ok(String::new()) }.boxed()
+    }
+
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        let fails = call.command == local("old") || call.command == remote("old");
+        let mut commands = self.commands.lock().unwrap();
+        if call.command != remote("cloud-init status --wait") {
+            commands.push(call.command);
+            commands.dedup();
+        }
+        let result = if fails { Err(HookError::TimedOut) } else { Ok(String::new()) };
+        async { result.into() }.boxed()
+    }
+
+    fn keep_final_logs(&self, _: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
+        self.recorded.lock().unwrap().push(clone.droplet.name);
+        async {}.boxed()
+    }
+}
+
+impl Witness {
+    fn of(bench: &mut Bench) -> Arc<Self> {
+        let witness = Arc::new(Self::default());
+        bench.hooks = Some(witness.clone());
+        witness
+    }
+
+    fn commands(&self) -> Vec<HookCommand> {
+        self.commands.lock().unwrap().clone()
+    }
+
+    async fn wait_for_first_command(&self) {
+        while self.commands().is_empty() {
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+}
+
+fn local(program: &str) -> HookCommand {
+    HookCommand::Local(vec![program.to_owned()])
+}
+
+fn remote(line: &str) -> HookCommand {
+    HookCommand::Remote(line.to_owned())
+}
+
+impl Bench {
+    fn reload(&self, change: impl FnOnce(&mut ClusterSettings)) {
+        let mut settings = self.settings.of(&self.spec.name);
+        change(&mut settings);
+        self.settings.update([(self.spec.name.clone(), settings)]);
+    }
+
+    fn start_with_check(&mut self, check: HookCommand) {
+        Arc::make_mut(&mut self.spec).clone.check = vec![check.name()];
+        self.reload_check(check);
+    }
+
+    fn reload_check(&self, check: HookCommand) {
+        let line = if let HookCommand::Remote(line) = check { Some(line) } else { None };
+        self.reload(|settings| settings.hooks.remote_check = line);
+    }
+}
+
+/// Adds a clone, and changes the check after its first run. Returns the checks that have run.
+async fn checks_around_reload(old: HookCommand, new: HookCommand) -> Vec<HookCommand> {
+    let mut bench = cluster(0, "");
+    let witness = Witness::of(&mut bench);
+    bench.start_with_check(old);
+    let reload = async {
+        witness.wait_for_first_command().await;
+        bench.reload_check(new);
+    };
+    tokio::join!(bench.up(), reload);
+    witness.commands()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_check_over_ssh_applies_to_its_next_run() {
+    for old in [remote("old"), local("old")] {
+        assert_eq!(checks_around_reload(old.clone(), remote("new")).await, [old, remote("new")]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_addition_keeps_its_check_on_this_machine() {
+    assert_eq!(checks_around_reload(local("old"), local("new")).await, [local("old")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_addition_that_started_without_a_check_runs_none() {
+    let mut bench = cluster(0, "");
+    let witness = Witness::of(&mut bench);
+    bench.reload_check(remote("new"));
+
+    assert_eq!(text(&bench.up().await), "web001 is serving");
+    assert_eq!(witness.commands(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_controller_checks_and_drains_with_new_commands_over_ssh() {
+    let mut bench = workers(1, "target.cpu = 60");
+    let witness = Witness::of(&mut bench);
+    bench.down().await;
+    let mut controller = bench.controller();
+    bench.reload_check(remote("new check"));
+    bench.reload(|settings| settings.hooks.remote_drain = Some("new drain".to_owned()));
+    witness.commands.lock().unwrap().clear();
+
+    let evaluation = controller.evaluate().await.unwrap();
+    controller.act(&evaluation, Arc::new(|_| {}), ready(())).await;
+    sleep(MINUTE).await;
+
+    assert_eq!(witness.commands(), [remote("new check"), remote("new drain")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_applies_to_a_clone_that_is_failing_its_check() {
+    for records in [true, false] {
+        let mut bench = cluster(0, "");
+        let witness = Witness::of(&mut bench);
+        bench.start_with_check(local("old"));
+        bench.reload(|settings| settings.records = !records);
+        let reload = async {
+            witness.wait_for_first_command().await;
+            bench.reload(|settings| settings.records = records);
+        };
+
+        tokio::join!(bench.up(), reload);
+
+        assert_eq!(witness.recorded.lock().unwrap().len(), usize::from(records));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scale_on_errors_applies_to_the_next_decision() {
+    let bench = busy_cluster(4, 20.0, "").await;
+    // Each droplet gets as many requests as this learned limit allows.
+    let at = EPOCH + 870;
+    bench.tag_base(&format!("dropscale-full:web:{at}:{}:18:adds:s-1vcpu-2gb", at + 3600));
+    let mut controller = bench.controller();
+    assert_eq!(controller.evaluate().await.unwrap().decision.desired, 5);
+
+    bench.reload(|settings| settings.ignores_errors = true);
+
+    assert_eq!(controller.evaluate().await.unwrap().decision.desired, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_is_no_longer_configured_keeps_its_last_settings() {
+    let mut bench = cluster(0, "");
+    let witness = Witness::of(&mut bench);
+    bench.start_with_check(remote("old"));
+    bench.reload_check(remote("new"));
+    bench.settings.update([("other".to_owned(), ClusterSettings::default())]);
+
+    assert_eq!(text(&bench.up().await), "web001 is serving");
+    assert_eq!(witness.commands(), [remote("new")]);
+}
