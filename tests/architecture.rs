@@ -217,8 +217,7 @@ fn variants_missing_from_all<'a>(source: &'a str, name: &str) -> Vec<&'a str> {
 #[test]
 fn the_list_of_all_alert_events_is_complete() {
     let source = fs::read_to_string(root().join("src/config/alert_event.rs")).unwrap();
-    // The released events come from `NotifyEvent::ALL`.
-    assert_eq!(variants_missing_from_all(&source, "AlertEvent"), variants(&source, "NotifyEvent"));
+    assert_eq!(variants_missing_from_all(&source, "AlertEvent"), [""; 0]);
 }
 
 /// A column that is missing from `Column::all` still compiles, but cannot be selected.

@@ -9,7 +9,7 @@ use super::field::{
 use super::flags::Flags;
 use super::input::Input;
 use super::load::Config;
-use super::notify::{Subscription, notify};
+use super::notify::{Notify, notify};
 use crate::config::column::Column;
 use crate::config::keymap::{KeyOverride, Keymap};
 use crate::io::cloud::digitalocean::ApiUrl;
@@ -71,9 +71,9 @@ pub(crate) fn api_url_warning(
     ))
 }
 
-/// Returns a configuration without clusters, and separately the receivers of notifications.
-pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscription>) {
-    let config = Config {
+/// Returns a configuration without clusters.
+pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
+    Config {
         api_url: input.read(
             &TOP,
             api_url()
@@ -123,20 +123,18 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscri
             flag("journal").default(true),
             "Record operations in a local file for `dropscale history`.",
         ),
-        notify: Vec::new(),
-        columns: None,
+        notify: read_notify(input),
+        columns: read_columns(input),
         keymap: Keymap::default(),
         clusters: Vec::new(),
         chosen: None,
         file: None,
         warnings: Vec::new(),
         settings: Vec::new(),
-    };
-    let subscriptions = read_subscriptions(input);
-    (Config { columns: read_columns(input), ..config }, subscriptions)
+    }
 }
 
-fn read_subscriptions(input: &mut Input<'_>) -> Vec<Subscription> {
+fn read_notify(input: &mut Input<'_>) -> Vec<Notify> {
     let example = Table::from_iter([("webhook".to_owned(), "https://example.com/alerts".into())]);
     input.read(
         &TOP,

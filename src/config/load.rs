@@ -15,7 +15,7 @@ use super::global::{
     Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention,
 };
 use super::input::{Input, Setting};
-use super::notify::{Notify, Receiver, Subscription};
+use super::notify::{Notify, Receiver};
 use super::problem::{ConfigError, ConfigErrors, Origin};
 use super::program::locate_program;
 use super::structure;
@@ -86,7 +86,6 @@ pub(crate) struct ProgramConfig {
     /// The further settings of each cluster, by the cluster's name.
     pub cluster_settings: BTreeMap<String, ClusterSettings>,
     pub retention: Retention,
-    pub subscriptions: Vec<Subscription>,
     /// The subset of `config.warnings` that does not make `doctor` fail.
     pub notes: Vec<String>,
 }
@@ -234,7 +233,7 @@ fn read(
     structure::check(&mut input, root.get_ref());
 
     let default_cluster = read_default_cluster(&mut input, flags);
-    let (mut config, mut subscriptions) = read_global(&mut input, flags);
+    let mut config = read_global(&mut input, flags);
     let retention = read_retention(&mut input);
     input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
@@ -249,8 +248,7 @@ fn read(
 
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
     let resolve = |path: &str| environment.resolve(path, folder);
-    locate_receivers(&mut subscriptions, &resolve);
-    config.notify = subscriptions.iter().map(Subscription::to_notify).collect();
+    locate_receivers(&mut config.notify, &resolve);
     let cluster_settings = read_clusters(tables, &mut config, &mut input, &resolve);
 
     check_overlap(&config.clusters, &mut input);
@@ -262,12 +260,12 @@ fn read(
     config.file = path.map(Path::to_owned);
     config.warnings = input.warnings;
     config.settings = input.settings;
-    Ok(ProgramConfig { config, cluster_settings, retention, subscriptions, notes: input.notes })
+    Ok(ProgramConfig { config, cluster_settings, retention, notes: input.notes })
 }
 
-fn locate_receivers(subscriptions: &mut [Subscription], resolve: &dyn Fn(&str) -> PathBuf) {
-    for subscription in subscriptions {
-        if let Receiver::Command(words) = &mut subscription.receiver {
+fn locate_receivers(entries: &mut [Notify], resolve: &dyn Fn(&str) -> PathBuf) {
+    for notify in entries {
+        if let Receiver::Command(words) = &mut notify.receiver {
             locate_program(words, resolve);
         }
     }

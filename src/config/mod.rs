@@ -39,8 +39,7 @@ mod token;
 mod variables;
 mod when;
 
-pub(crate) use alert_event::AlertEvent;
-pub use alert_event::NotifyEvent;
+pub use alert_event::AlertEvent;
 pub use cluster::ClusterConfig;
 pub(crate) use doctl::doctl_expiry;
 pub use duration::parse_duration;
@@ -56,7 +55,6 @@ pub(crate) use load::{ProgramConfig, load_ignoring_hooks, load_without_cluster};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;
 pub(crate) use new_cluster::{ssh_user_line, with_ssh_user};
-pub(crate) use notify::Subscription;
 pub use notify::{Notify, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};

@@ -5,7 +5,7 @@ use std::fmt;
 use reqwest::Url;
 use toml::{Table, Value};
 
-use super::alert_event::{AlertEvent, NotifyEvent};
+use super::alert_event::AlertEvent;
 use super::field::{Field, no_detail, tables};
 use super::program::parse_program;
 use crate::io::cloud::digitalocean::is_loopback;
@@ -74,33 +74,13 @@ impl fmt::Display for Receiver {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notify {
     pub receiver: Receiver,
-    pub events: Vec<NotifyEvent>,
-}
-
-/// Like [`Notify`], with all events of the program.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Subscription {
-    pub receiver: Receiver,
     pub events: Vec<AlertEvent>,
-}
-
-impl Subscription {
-    /// Converts to the public type, without the events that [`NotifyEvent`] lacks.
-    pub fn to_notify(&self) -> Notify {
-        let released = |event: &AlertEvent| {
-            NotifyEvent::ALL.into_iter().find(|known| AlertEvent::from(*known) == *event)
-        };
-        Notify {
-            receiver: self.receiver.clone(),
-            events: self.events.iter().filter_map(released).collect(),
-        }
-    }
 }
 
 const KEYS: [&str; 5] = ["webhook", "slack", "command", "heartbeat", "events"];
 
 /// Declares the setting `notify`. Its errors never quote the value, since URLs are secret.
-pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
+pub fn notify(name: &'static str) -> Field<Vec<Notify>> {
     let field = tables(
         name,
         "a list of tables [[notify]], each with `webhook`, `slack`, `command` or `heartbeat`",
@@ -120,7 +100,7 @@ pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
 }
 
 /// Parses an entry, and replaces it by the text that `info` shows.
-fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
+fn parse_entry(value: &mut Value) -> Result<Notify, String> {
     let table = value.as_table().ok_or_else(no_detail)?;
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
@@ -132,13 +112,13 @@ fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
             return Err(". `heartbeat` gets no notifications, so it has no `events`".to_owned());
         }
         *value = receiver.to_string().into();
-        return Ok(Subscription { receiver, events: Vec::new() });
+        return Ok(Notify { receiver, events: Vec::new() });
     }
 
     let events = parse_events(table)?;
     let names: Vec<&str> = events.iter().map(|event| event.key()).collect();
     *value = format!("{receiver} ({})", names.join(", ")).into();
-    Ok(Subscription { receiver, events })
+    Ok(Notify { receiver, events })
 }
 
 fn parse_receiver(table: &Table) -> Result<Receiver, String> {
@@ -202,7 +182,7 @@ mod tests {
         );
         let config = parse_str(&text, "config.toml").unwrap();
         assert_eq!(config.notify.len(), 3);
-        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 10, 10]);
+        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 13, 13]);
         let shown = config.settings.iter().find(|setting| setting.key == "notify").unwrap();
         assert!(
             shown

@@ -13,7 +13,7 @@ use super::json::SCALE_GO_METRICS;
 use super::request_cache::CacheFolder;
 use super::token_expiry::advise_renewal;
 use crate::app::program::options::Global;
-use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
+use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
 use crate::control::journal::{Author, JournalWriter};
 use crate::control::observe::{CachedMetrics, MetricSelection, Observer};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
@@ -35,7 +35,6 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// A configuration and a client for its account.
 pub struct Session {
     pub config: Config,
-    pub subscriptions: Vec<Subscription>,
     /// The warnings that `doctor` only shows as notes. See [`ProgramConfig::notes`].
     pub config_notes: Vec<String>,
     /// The origin of the token, for messages.
@@ -87,7 +86,7 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let ProgramConfig { config, cluster_settings, retention, subscriptions, notes } =
+        let ProgramConfig { config, cluster_settings, retention, notes } =
             ProgramConfig::load(flags, environment)?;
         let token = config::token(flags, environment)?;
         let doctl_context = token.context.clone();
@@ -117,7 +116,6 @@ impl Session {
         let command_flags = ClusterFlags::new(global, &config);
         Ok(Self {
             config,
-            subscriptions,
             config_notes: notes,
             token_origin,
             doctl_context,

@@ -90,7 +90,7 @@ pub async fn run(
     if let Some(listener) = listener {
         listener.start_serving(clusters.running(), &session)?;
     }
-    let notifier = Notifier::start(&session.subscriptions);
+    let notifier = Notifier::start(&session.config.notify);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
     if let Some(warning) = expiry {
         tracing::warn!("{warning}");
@@ -282,7 +282,7 @@ impl ConfigFile<'_> {
             self.notify_of_validity(clusters, notifier);
         }
 
-        let ProgramConfig { config, cluster_settings, subscriptions, .. } = match loaded {
+        let ProgramConfig { config, cluster_settings, .. } = match loaded {
             Ok(loaded) => loaded,
             Err(errors) => {
                 tracing::error!(
@@ -297,7 +297,7 @@ impl ConfigFile<'_> {
         }
         self.session.hooks.set_ssh(&config.ssh);
         self.session.settings.update(cluster_settings);
-        notifier.configure(&subscriptions);
+        notifier.configure(&config.notify);
         Some(config)
     }
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::notification::Notification;
 use super::send::{SendError, send};
-use crate::config::{AlertEvent, Receiver, Subscription};
+use crate::config::{AlertEvent, Notify, Receiver};
 
 /// How many notifications can wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
@@ -34,7 +34,7 @@ pub struct Notifier {
 }
 
 struct Subscriber {
-    subscription: Subscription,
+    notify: Notify,
     queue: mpsc::Sender<Queued>,
 }
 
@@ -56,7 +56,7 @@ impl Queued {
 
 impl Notifier {
     /// Starts a task for each receiver on the current runtime. They end when this is dropped.
-    pub fn start(config: &[Subscription]) -> Self {
+    pub fn start(config: &[Notify]) -> Self {
         let mut notifier =
             Self { subscribers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
         notifier.configure(config);
@@ -64,16 +64,16 @@ impl Notifier {
     }
 
     /// Applies a new configuration. Receivers that stay keep what is waiting for them.
-    pub fn configure(&mut self, config: &[Subscription]) {
+    pub fn configure(&mut self, config: &[Notify]) {
         let mut previous = std::mem::take(&mut self.subscribers);
-        for subscription in config {
-            let receiver = &subscription.receiver;
-            let index = previous.iter().position(|known| known.subscription.receiver == *receiver);
+        for notify in config {
+            let receiver = &notify.receiver;
+            let index = previous.iter().position(|known| known.notify.receiver == *receiver);
             let queue = match index {
                 Some(index) => previous.swap_remove(index).queue,
                 None => start_delivery(receiver.clone()),
             };
-            self.subscribers.push(Subscriber { subscription: subscription.clone(), queue });
+            self.subscribers.push(Subscriber { notify: notify.clone(), queue });
         }
     }
 
@@ -87,7 +87,7 @@ impl Notifier {
 
         self.heartbeats.retain(|pending| !pending.task.is_finished());
         for subscriber in &self.subscribers {
-            let receiver = &subscriber.subscription.receiver;
+            let receiver = &subscriber.notify.receiver;
             let is_busy = self.heartbeats.iter().any(|pending| pending.receiver == *receiver);
             if matches!(receiver, Receiver::Heartbeat(_)) && !is_busy {
                 let task = tokio::spawn(beat(receiver.clone()));
@@ -98,14 +98,14 @@ impl Notifier {
 
     /// Queues a notification for everyone who wants it.
     pub fn send(&self, notification: &Notification) {
-        for Subscriber { subscription, queue } in &self.subscribers {
-            let notification = self.adapt(notification, &subscription.receiver);
-            if !subscription.events.contains(&notification.event) {
+        for Subscriber { notify, queue } in &self.subscribers {
+            let notification = self.adapt(notification, &notify.receiver);
+            if !notify.events.contains(&notification.event) {
                 continue;
             }
             if queue.try_send(Queued::new(notification.clone())).is_err() {
                 let cluster = notification.cluster.as_str();
-                let receiver = &subscription.receiver;
+                let receiver = &notify.receiver;
                 tracing::error!(cluster, "Dropped a notification: {receiver} does not accept any");
             }
         }
@@ -125,10 +125,10 @@ impl Notifier {
         adapted
     }
 
-    /// Returns true if any of the subscriptions that name this receiver includes the event.
+    /// Returns true if any of the entries that name this receiver includes the event.
     fn is_subscribed(&self, receiver: &Receiver, event: AlertEvent) -> bool {
-        let mut subscriptions = self.subscribers.iter().map(|subscriber| &subscriber.subscription);
-        subscriptions.any(|it| it.receiver == *receiver && it.events.contains(&event))
+        let mut entries = self.subscribers.iter().map(|subscriber| &subscriber.notify);
+        entries.any(|it| it.receiver == *receiver && it.events.contains(&event))
     }
 }
 
