@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Nonce;
-use dropscale::config::parse_str;
+use dropscale::config::{ReloadedSettings, parse_str};
 use dropscale::control::recording::{Recorder, RecordingLimits, record_live, record_state};
-use dropscale::io::hook::{ClusterSettings, Processes, SharedSettings};
+use dropscale::io::hook::Processes;
+use dropscale::policy::Policy;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 use dropscale::worker::{self, ClusterSetup, Setup};
 use jiff::Timestamp;
@@ -39,24 +40,20 @@ async fn main() -> Result<(), Box<dyn Error>> {
         (tempfile::tempdir()?, Arc::new(TokioClock::starting_at(Timestamp::now())));
     let world = SharedWorld::new(&Scenario::parse(SCENARIO, "week")?, 1, clock.clone())?;
     let config = parse_str(CONFIG, "week.toml")?;
-    let (spec, policy) = (Arc::clone(&config.cluster().spec), Arc::clone(&config.cluster().policy));
+    let spec = Arc::clone(&config.cluster().spec);
+    let policy = Arc::new(Policy { records: true, ..Policy::clone(&config.cluster().policy) });
     let setup = Setup::new(
         vec![ClusterSetup { spec, policy, auto: true }],
         Arc::new(|| Nonce::new(fastrand::u64(..))),
     );
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock.clone()));
-    let handle = worker::start(
-        cloud,
-        Arc::new(Processes),
-        SharedSettings::none(),
-        Setup { range: Duration::ZERO, ..setup },
-    );
+    let handle =
+        worker::start(cloud, Arc::new(Processes), Setup { range: Duration::ZERO, ..setup });
     let recorder =
         Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
-    let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
-    let settings = SharedSettings::new([("web".to_owned(), recording)]);
     tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
-    record_live(Arc::clone(&recorder), handle.state.clone(), Arc::new(world), clock, settings);
+    let reloaded = ReloadedSettings::default();
+    record_live(Arc::clone(&recorder), handle.state.clone(), Arc::new(world), clock, reloaded);
     for day in 1..=7 {
         for _ in 0..24 * 60 {
             tokio::time::sleep(Duration::from_secs(60)).await;

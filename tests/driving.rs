@@ -25,8 +25,8 @@ pub fn observer(
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
 ) -> Observer {
-    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
-    Observer::new(cloud, hooks, settings, spec, selection)
+    let hooks = cloud.hooks();
+    Observer::new(cloud, hooks, spec, selection)
 }
 
 /// Returns a controller that only reads the metrics of its policy, and keeps no history.
@@ -36,14 +36,14 @@ pub fn controller(
     policy: Arc<Policy>,
     nonces: Nonces,
 ) -> Controller {
-    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
-    Controller::new(cloud, hooks, settings, spec, policy, Duration::ZERO, nonces)
+    let hooks = cloud.hooks();
+    Controller::new(cloud, hooks, spec, policy, Duration::ZERO, nonces)
 }
 
 /// Starts the control loop.
 pub fn start(cloud: Arc<SimulatedCloud>, setup: Setup) -> Handle {
-    let (hooks, settings) = (cloud.hooks(), cloud.cluster_settings());
-    worker::start(cloud, hooks, settings, setup)
+    let hooks = cloud.hooks();
+    worker::start(cloud, hooks, setup)
 }
 
 /// What the commands do with a controller. Each method ends early when `stop` resolves.

@@ -9,18 +9,16 @@ use toml::Value;
 
 use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, no_detail, text};
 use super::file::read_text;
-use super::hooks::{ClonePrograms, read_hooks};
+use super::hooks::read_hooks;
 use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use super::release::{read_kept_snapshots, read_release};
-use crate::io::hook::{CloneHooks, ClusterSettings};
 use crate::model::cluster::{
     CloneSpec, ClusterSpec, LogSource, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
     format_duration, is_reserved_tag, ownership_tag,
 };
 use crate::model::policy::{ForecastMode, Policy};
-use crate::model::release::SnapshotRetention;
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
@@ -60,7 +58,7 @@ pub fn read_cluster(
     name: &str,
     input: &mut Input<'_>,
     resolve: &dyn Fn(&str) -> PathBuf,
-) -> (ClusterConfig, ClusterSettings) {
+) -> ClusterConfig {
     let mut spec = read_identity(name, input);
     let auto = input.read(
         &CLUSTER,
@@ -87,11 +85,10 @@ pub fn read_cluster(
          full. docs/autoscaling-rules.md explains it.",
     );
 
-    let mut policy = read_policy(input, resolve);
-    let (clone, hooks) = read_clone(input, resolve);
-    spec.clone = clone;
+    let mut policy = Policy { records, scales_on_errors, ..read_policy(input, resolve) };
+    spec.clone = read_clone(input, resolve);
     policy.release = read_release(input);
-    let snapshots = SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
+    policy.snapshots.keep = read_kept_snapshots(input);
     spec.timing = read_timing(input);
 
     adapt_defaults(input, &mut spec.timing, &mut policy);
@@ -99,7 +96,7 @@ pub fn read_cluster(
     policy.metrics_step = spec.timing.metrics_step;
     // `load_balancer = "false"` could name a load balancer. Together with `clone.drain`, which only
     // queue workers have, it means that there is none.
-    if spec.load_balancer.eq_ignore_ascii_case("false") && !spec.clone.drain.is_empty() {
+    if spec.load_balancer.eq_ignore_ascii_case("false") && spec.clone.drain.is_some() {
         spec.load_balancer.clear();
     }
 
@@ -108,9 +105,7 @@ pub fn read_cluster(
     check_policy(input, &policy, &spec.timing, &spec.name);
 
     let settings = input.settings.clone();
-    let cluster = ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings };
-    let ignores_errors = !scales_on_errors;
-    (cluster, ClusterSettings { hooks, records, ignores_errors, snapshots })
+    ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings }
 }
 
 /// Reads the settings that identify the cluster's resources. The other fields get their defaults.
@@ -211,7 +206,7 @@ fn is_slug(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
-fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (CloneSpec, CloneHooks) {
+fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> CloneSpec {
     let size =
         input.read(&CLONE, slug("size", "the slug of a size").example("s-1vcpu-2gb"), "The size.");
     let fallback_sizes = input.read(
@@ -274,10 +269,10 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
             .example(vec!["env:production"]),
         "Tags in addition to the cluster's tag.",
     );
-    let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input, resolve);
+    let hooks = read_hooks(input, resolve);
 
     let user_data = user_data_file.and_then(|path| read_user_data(input, &resolve(&path)));
-    let clone = CloneSpec {
+    CloneSpec {
         size,
         fallback_sizes,
         region,
@@ -289,11 +284,8 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         user_data,
         monitoring,
         extra_tags,
-        check,
-        drain,
-        drain_timeout,
-    };
-    (clone, hooks)
+        ..hooks
+    }
 }
 
 fn read_user_data(input: &mut Input<'_>, path: &Path) -> Option<String> {
@@ -310,7 +302,7 @@ fn read_user_data(input: &mut Input<'_>, path: &Path) -> Option<String> {
 /// Reports settings that need a load balancer in a cluster without one, and the other way round.
 fn check_intake(input: &mut Input<'_>, spec: &ClusterSpec, policy: &Policy) {
     if spec.has_load_balancer() {
-        if !spec.clone.drain.is_empty() {
+        if spec.clone.drain.is_some() {
             input.contradiction(
                 "clone.drain",
                 "load_balancer",

@@ -125,11 +125,13 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
         ),
         notify: read_notify(input),
         columns: read_columns(input),
+        retention: read_retention(input),
         keymap: Keymap::default(),
         clusters: Vec::new(),
         chosen: None,
         file: None,
         warnings: Vec::new(),
+        notes: Vec::new(),
         settings: Vec::new(),
     }
 }
@@ -163,7 +165,7 @@ pub struct Retention {
     pub megabytes: usize,
 }
 
-pub fn read_retention(input: &mut Input<'_>) -> Retention {
+fn read_retention(input: &mut Input<'_>) -> Retention {
     let days = input.read(
         &TOP,
         count("recording_days", 1..=366).default(7),

@@ -1,7 +1,6 @@
 //! The settings of the hooks `clone.prepare`, `clone.check` and `clone.drain`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use toml::Value;
 
@@ -9,20 +8,10 @@ use super::cluster::{CLONE, DAY, seconds};
 use super::field::{Field, duration, no_detail};
 use super::input::Input;
 use super::program::{locate_program, parse_program};
-use crate::io::hook::{CloneHooks, HookCommand, Preparation};
-use crate::model::cluster::{CloneSpec, format_duration};
+use crate::model::cluster::{CloneSpec, HookCommand, Preparation, format_duration};
 
-/// The settings of hooks that are stored in `CloneSpec`.
-pub struct ClonePrograms {
-    pub check: Vec<String>,
-    pub drain: Vec<String>,
-    pub drain_timeout: Duration,
-}
-
-pub fn read_hooks(
-    input: &mut Input<'_>,
-    resolve: &dyn Fn(&str) -> PathBuf,
-) -> (ClonePrograms, CloneHooks) {
+/// Reads the hooks. The other fields get their defaults.
+pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> CloneSpec {
     let prepare = input.read(
         &CLONE,
         hook("prepare").example(vec!["/usr/local/bin/install-release"]),
@@ -54,13 +43,13 @@ pub fn read_hooks(
          not removed while it is busy.",
     );
 
-    let prepare = locate(prepare, resolve).map(|command| Preparation { command, timeout });
-    let (check, remote_check) = split(locate(check, resolve));
-    let (drain, remote_drain) = split(locate(drain, resolve));
-
-    let programs = ClonePrograms { check, drain, drain_timeout };
-    let hooks = CloneHooks { prepare, remote_check, remote_drain };
-    (programs, hooks)
+    CloneSpec {
+        prepare: locate(prepare, resolve).map(|command| Preparation { command, timeout }),
+        check: locate(check, resolve),
+        drain: locate(drain, resolve),
+        drain_timeout,
+        ..CloneSpec::default()
+    }
 }
 
 fn locate(
@@ -71,17 +60,6 @@ fn locate(
         locate_program(words, resolve);
     }
     command
-}
-
-/// Returns the words for `CloneSpec`, and the command line for the droplet. For a remote command,
-/// the words are only its display name, which cannot run on this machine.
-fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
-    let Some(command) = command else { return (Vec::new(), None) };
-    let name = command.name();
-    match command {
-        HookCommand::Local(words) => (words, None),
-        HookCommand::Remote(line) => (vec![name], Some(line)),
-    }
 }
 
 /// Declares a hook: a command on this machine, or a shell line for the droplet. Its arguments are

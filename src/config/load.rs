@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use toml::de::{DeTable, DeValue};
 
@@ -11,9 +12,7 @@ use super::environment::Environment;
 use super::field::FieldInfo;
 use super::file::{SourceFile, read_text};
 use super::flags::Flags;
-use super::global::{
-    Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention,
-};
+use super::global::{Retention, api_url_warning, read_default_cluster, read_global, read_keymap};
 use super::input::{Input, Setting};
 use super::notify::{Notify, Receiver};
 use super::problem::{ConfigError, ConfigErrors, Origin};
@@ -22,7 +21,6 @@ use super::structure;
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
 use crate::io::cloud::digitalocean::ApiUrl;
-use crate::io::hook::ClusterSettings;
 use crate::io::ssh::Ssh;
 use crate::util::suggest::did_you_mean;
 use crate::util::toml_text;
@@ -33,7 +31,7 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
     /// The clusters, in the order of the file. There is at least one, except from
-    /// [`super::load_existing`].
+    /// [`load_existing`].
     pub clusters: Vec<ClusterConfig>,
     /// The index of the selected cluster. `None` if there are several and none had to be selected.
     pub chosen: Option<usize>,
@@ -60,9 +58,13 @@ pub struct Config {
     pub notify: Vec<Notify>,
     /// The columns of the droplet table, if they are configured.
     pub columns: Option<Vec<Column>>,
+    /// How much is kept of the recordings.
+    pub retention: Retention,
     pub file: Option<PathBuf>,
     /// Valid settings that are probably mistakes.
     pub warnings: Vec<String>,
+    /// The subset of `warnings` that does not make `doctor` fail.
+    pub notes: Vec<String>,
     /// The settings that do not belong to a cluster, with their origins.
     pub settings: Vec<Setting>,
 }
@@ -79,17 +81,6 @@ impl Config {
     }
 }
 
-/// A configuration with the settings that [`Config`] has no field for.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct ProgramConfig {
-    pub config: Config,
-    /// The further settings of each cluster, by the cluster's name.
-    pub cluster_settings: BTreeMap<String, ClusterSettings>,
-    pub retention: Retention,
-    /// The subset of `config.warnings` that does not make `doctor` fail.
-    pub notes: Vec<String>,
-}
-
 /// Whether a configuration must have a cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Clusters {
@@ -97,69 +88,39 @@ enum Clusters {
     Optional,
 }
 
-impl ProgramConfig {
-    /// Loads the configuration. Flags override environment variables, which override the file.
-    pub fn load(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
-        let path = config_path(flags, environment);
-        read_path(path.as_deref(), flags, environment, Clusters::Required)
-    }
-
-    /// Loads the configuration to which a cluster will be added.
-    pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
-        let variables: Vec<String> =
-            cluster_variables().filter_map(|field| field.variable).collect();
-        let environment = environment.without(&variables);
-        let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
-
-        let path = flags.config.clone().or_else(|| environment.default_config_path());
-        let text = match &path {
-            Some(path) if path.exists() => read_file(path)?,
-            _ => String::new(),
-        };
-        read(&text, path.as_deref(), &flags, &environment, Clusters::Optional)
-    }
-
-    /// Reads a configuration without flags and environment variables.
-    pub fn parse(text: &str, file_name: &str) -> Result<Self, ConfigErrors> {
-        read(
-            text,
-            Some(Path::new(file_name)),
-            &Flags::default(),
-            &Environment::default(),
-            Clusters::Required,
-        )
-    }
-}
-
-/// Loads the configuration for a command that runs no hook.
-pub(crate) fn load_ignoring_hooks(
-    flags: &Flags,
-    environment: &Environment,
-) -> Result<Config, ConfigErrors> {
-    Ok(ProgramConfig::load(flags, environment)?.config)
-}
-
-/// Loads the configuration. Flags override environment variables, and these override the file.
+/// Loads the configuration. Flags override environment variables, which override the file.
 pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
-    Ok(ProgramConfig::load(flags, environment)?.config)
+    let path = config_path(flags, environment);
+    read_path(path.as_deref(), flags, environment, Clusters::Required)
 }
 
-/// Loads the configuration to which a cluster will be added.
+/// Loads the configuration to which a cluster will be added. There may be no cluster yet, and no
+/// file. Environment variables that configure a cluster are ignored.
 pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
-    Ok(ProgramConfig::load_existing(flags, environment)?.config)
+    let variables: Vec<String> = cluster_variables().filter_map(|field| field.variable).collect();
+    let environment = environment.without(&variables);
+    let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
+
+    let path = flags.config.clone().or_else(|| environment.default_config_path());
+    let text = match &path {
+        Some(path) if path.exists() => read_file(path)?,
+        _ => String::new(),
+    };
+    read(&text, path.as_deref(), &flags, &environment, Clusters::Optional)
 }
 
 /// Reads a configuration without flags and environment variables. `file_name` appears in error
 /// messages.
 pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
-    Ok(ProgramConfig::parse(text, file_name)?.config)
+    let path = Path::new(file_name);
+    read(text, Some(path), &Flags::default(), &Environment::default(), Clusters::Required)
 }
 
-/// Returns the configuration if it is valid and has no cluster. After `None`, call
-/// [`ProgramConfig::load`] to get the clusters or the mistakes.
+/// Returns the configuration if it is valid and has no cluster. After `None`, call [`load`] to get
+/// the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
     let path = config_path(flags, environment);
-    let config = read_path(path.as_deref(), flags, environment, Clusters::Optional).ok()?.config;
+    let config = read_path(path.as_deref(), flags, environment, Clusters::Optional).ok()?;
     config.clusters.is_empty().then_some(config)
 }
 
@@ -176,7 +137,7 @@ fn read_path(
     flags: &Flags,
     environment: &Environment,
     clusters: Clusters,
-) -> Result<ProgramConfig, ConfigErrors> {
+) -> Result<Config, ConfigErrors> {
     let text = match path {
         Some(path) => read_file(path)?,
         None => String::new(),
@@ -201,7 +162,6 @@ pub fn fields() -> Vec<FieldInfo> {
     let mut global = empty_input();
     read_default_cluster(&mut global, &Flags::default());
     read_global(&mut global, &Flags::default());
-    read_retention(&mut global);
 
     let mut cluster = empty_input();
     read_cluster("", &mut cluster, &|path| path.into());
@@ -224,7 +184,7 @@ fn read(
     flags: &Flags,
     environment: &Environment,
     clusters: Clusters,
-) -> Result<ProgramConfig, ConfigErrors> {
+) -> Result<Config, ConfigErrors> {
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
     let text = &toml_text::normalize(text);
     let file = SourceFile::new(&name, text);
@@ -234,7 +194,6 @@ fn read(
 
     let default_cluster = read_default_cluster(&mut input, flags);
     let mut config = read_global(&mut input, flags);
-    let retention = read_retention(&mut input);
     input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
 
@@ -249,7 +208,7 @@ fn read(
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
     let resolve = |path: &str| environment.resolve(path, folder);
     locate_receivers(&mut config.notify, &resolve);
-    let cluster_settings = read_clusters(tables, &mut config, &mut input, &resolve);
+    read_clusters(tables, &mut config, &mut input, &resolve);
 
     check_overlap(&config.clusters, &mut input);
     report_syntax_errors(&file, &syntax_errors, &mut input.problems);
@@ -259,8 +218,9 @@ fn read(
 
     config.file = path.map(Path::to_owned);
     config.warnings = input.warnings;
+    config.notes = input.notes;
     config.settings = input.settings;
-    Ok(ProgramConfig { config, cluster_settings, retention, notes: input.notes })
+    Ok(config)
 }
 
 fn locate_receivers(entries: &mut [Notify], resolve: &dyn Fn(&str) -> PathBuf) {
@@ -271,33 +231,30 @@ fn locate_receivers(entries: &mut [Notify], resolve: &dyn Fn(&str) -> PathBuf) {
     }
 }
 
-/// Adds the clusters to `config`, and returns their `ClusterSettings` by the cluster's name.
+/// Adds the clusters to `config`.
 fn read_clusters<'a>(
     tables: Vec<ClusterTable<'a>>,
     config: &mut Config,
     input: &mut Input<'a>,
     resolve: &dyn Fn(&str) -> PathBuf,
-) -> BTreeMap<String, ClusterSettings> {
-    let mut settings_by_cluster = BTreeMap::new();
+) {
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         // Environment variables only apply to the selected cluster.
         let environment = if index == config.selected() { input.environment } else { None };
         let mut cluster_input = Input::new(&input.file, table, origin, environment);
-        let (cluster, settings) = read_cluster(&name, &mut cluster_input, resolve);
+        config.clusters.push(read_cluster(&name, &mut cluster_input, resolve));
 
-        config.clusters.push(cluster);
-        settings_by_cluster.insert(name, settings);
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
         input.notes.append(&mut cluster_input.notes);
     }
 
     // No cluster may delete a snapshot that another one is configured to use.
-    for settings in settings_by_cluster.values_mut() {
-        settings.snapshots.configured =
-            config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
+    let snapshots: Vec<String> =
+        config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
+    for cluster in &mut config.clusters {
+        Arc::make_mut(&mut cluster.policy).snapshots.configured.clone_from(&snapshots);
     }
-    settings_by_cluster
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.

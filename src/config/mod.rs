@@ -5,6 +5,7 @@
 //! `input` finds the values, `field` holds the types of settings, `moment` parses times,
 //! `structure` reports unknown names, and `load` puts everything together. `token`, `doctl` and
 //! `env_file` find the API token, and `permissions` checks who else can change or read a file.
+//! `reload` says which changes reach running work.
 
 mod alert_event;
 mod cluster;
@@ -32,6 +33,7 @@ mod policy;
 mod problem;
 mod program;
 mod release;
+mod reload;
 mod schedule;
 mod service_files;
 mod structure;
@@ -50,14 +52,15 @@ pub use file::read_text;
 pub use flags::Flags;
 pub(crate) use global::api_url_warning;
 pub use input::Setting;
+pub(crate) use load::load_without_cluster;
 pub use load::{Config, fields, load, load_existing, parse_str};
-pub(crate) use load::{ProgramConfig, load_ignoring_hooks, load_without_cluster};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;
 pub(crate) use new_cluster::{ssh_user_line, with_ssh_user};
 pub use notify::{Notify, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};
+pub use reload::ReloadedSettings;
 pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};
 pub(crate) use variables::VariableSettings;

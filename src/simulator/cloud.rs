@@ -16,7 +16,7 @@ use crate::io::cloud::{
     NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, TagSummary,
     Usage, Window,
 };
-use crate::io::hook::{Hooks, Processes, SharedSettings};
+use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -35,7 +35,6 @@ pub struct SimulatedCloud {
     caller: u32,
     hides_releases: bool,
     hooks: Arc<dyn Hooks>,
-    settings: SharedSettings,
 }
 
 impl SimulatedCloud {
@@ -47,7 +46,6 @@ impl SimulatedCloud {
             caller: 0,
             hides_releases: false,
             hooks: Arc::new(Processes),
-            settings: SharedSettings::none(),
         }
     }
 
@@ -61,17 +59,6 @@ impl SimulatedCloud {
     /// Returns what runs the user's programs.
     pub fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::clone(&self.hooks)
-    }
-
-    pub fn cluster_settings(&self) -> SharedSettings {
-        self.settings.clone()
-    }
-
-    /// Sets the settings of the clusters that are controlled through this client.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_settings(self, settings: SharedSettings) -> Self {
-        Self { settings, ..self }
     }
 
     /// Sets the number that identifies the caller in [`super::Call`].

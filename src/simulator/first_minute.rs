@@ -14,11 +14,9 @@ use futures::future::{BoxFuture, pending};
 use tokio::time::{sleep, timeout};
 
 use super::SharedWorld;
-use crate::io::hook::{
-    CloneCall, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation, WAIT_FOR_CLOUD_INIT,
-};
+use crate::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT};
 use crate::io::ssh::{LoginPauses, Purpose, SshError};
-use crate::model::cluster::{Droplet, DropletId, Nonce};
+use crate::model::cluster::{Droplet, DropletId, HookCommand, Nonce, Preparation};
 
 /// The exit code of apt while another program has its lock.
 const LOCKED: i32 = 100;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Nonce};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{
@@ -76,7 +76,6 @@ impl Visit {
         let worker = worker::start(
             Arc::new(cloud),
             Arc::new(Processes),
-            SharedSettings::none(),
             Setup { account: Some(AccountSetup::default()), ..setup },
         );
         let options = Options { clock: Arc::new(clock), is_live: true, ..fixtures::options() };
@@ -489,7 +488,6 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
         let service = worker::start(
             cloud,
             Arc::new(Processes),
-            SharedSettings::none(),
             Setup { focus: None, range: Duration::ZERO, ..setup },
         );
         for _ in 0..30 {

@@ -138,7 +138,6 @@ impl Site {
         start(
             self.cloud.clone(),
             self.cloud.hooks(),
-            self.cloud.cluster_settings(),
             Setup { focus: None, range: Duration::ZERO, ..setup },
         )
     }

@@ -216,7 +216,7 @@ async fn the_failure_of_an_abandoned_drain_does_not_count_for_the_next_one() {
 #[tokio::test(start_paused = true)]
 async fn without_the_command_only_a_person_removes_clones() {
     let mut bench = workers(1, BACKLOG);
-    Arc::make_mut(&mut bench.spec).clone.drain.clear();
+    Arc::make_mut(&mut bench.spec).clone.drain = None;
     bench.set_backlog("0");
     let seen = bench.autoscale(&mut bench.controller(), MINUTE * 60).await;
     assert!(seen.decision.to_string().contains("without `clone.drain`"), "{}", seen.decision);
@@ -279,7 +279,9 @@ async fn an_overdue_clone_that_boots_between_two_attempts_to_delete_it_keeps_its
         let mut bench = workers(1, BACKLOG);
         let spec = Arc::make_mut(&mut bench.spec);
         (spec.timing.boot, spec.timing.delete) = (Duration::ZERO, MINUTE * 10);
-        spec.clone.drain.truncate(usize::from(has_drain));
+        if !has_drain {
+            spec.clone.drain = None;
+        }
         let mut error = None;
         bench.world.with(|world| {
             world.inject(move |call| {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dropscale::cluster::Health;
 
 use super::{BACKLOG, workers};
+use crate::random::actors::run::queue_workers::local;
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
 
@@ -37,20 +38,20 @@ async fn nothing_is_replaced_while_most_droplets_fail() {
 
 #[tokio::test(start_paused = true)]
 async fn health_is_unknown_if_the_check_is_absent_or_cannot_run() {
-    for check in [vec![], vec!["missing".to_owned()]] {
+    for check in [None, Some(local("missing"))] {
         let mut bench = replacing();
         Arc::make_mut(&mut bench.spec).clone.check.clone_from(&check);
         let seen = bench.autoscale(&mut bench.controller(), MINUTE * 30).await;
         assert!(seen.observation.members.iter().all(|member| member.health == Health::Unknown));
         assert_eq!((bench.count(), bench.creates()), (3, 0));
-        assert_eq!(bench.findings().await.contains("cannot run `clone.check`"), !check.is_empty());
+        assert_eq!(bench.findings().await.contains("cannot run `clone.check`"), check.is_some());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_check_that_cannot_run_blocks_a_release_but_not_scaling_up() {
     let mut bench = replacing();
-    Arc::make_mut(&mut bench.spec).clone.check = vec!["missing".to_owned()];
+    Arc::make_mut(&mut bench.spec).clone.check = Some(local("missing"));
     bench.set_backlog("32");
     bench.autoscale(&mut bench.controller(), MINUTE * 30).await;
     assert_eq!((bench.count(), bench.creates()), (4, 1));

@@ -25,7 +25,7 @@ async fn a_worker_has_to_pass_its_check_after_the_reboot() {
     );
     bench.queue().broken.push("check");
     assert_failed(&bench.reboot("web001", Graceful).await, "web001 did not pass check");
-    Arc::make_mut(&mut bench.spec).clone.check.clear();
+    Arc::make_mut(&mut bench.spec).clone.check = None;
     assert!(text(&bench.reboot("web-base", Graceful).await).ends_with("its health is unknown)"));
     assert_eq!((bench.reboots().len(), bench.droplets()), (3, before));
 }
@@ -67,6 +67,6 @@ async fn a_worker_has_to_pass_its_check_after_a_power_on() {
     assert_eq!(text(&power_on(&bench).await), "web001 is on");
     bench.queue().broken.push("check");
     assert_failed(&power_on(&bench).await, "web001 did not pass check");
-    Arc::make_mut(&mut bench.spec).clone.check.clear();
+    Arc::make_mut(&mut bench.spec).clone.check = None;
     assert!(text(&power_on(&bench).await).ends_with("its health is unknown)"));
 }

@@ -16,7 +16,9 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
     for (max, has_check) in [(4, true), (6, false)] {
         let mut bench = workers(2, BACKLOG);
         bench.configure().max = max;
-        Arc::make_mut(&mut bench.spec).clone.check.truncate(usize::from(has_check));
+        if !has_check {
+            Arc::make_mut(&mut bench.spec).clone.check = None;
+        }
         bench.deploy("a").await.succeeds().says("Waiting for the jobs on");
         let end = dropscale::model::release::ReleaseProgress::new(
             &bench.look().await,

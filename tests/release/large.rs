@@ -26,7 +26,6 @@ pub fn worker(bench: &Bench, auto: bool) -> Handle {
     start(
         bench.cloud(4),
         bench.cloud(4).hooks(),
-        bench.settings.clone(),
         Setup::new(
             vec![cluster],
             Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed))),

@@ -3,8 +3,7 @@
 use std::hash::Hasher;
 
 use dropscale::cluster::ReleaseRecord;
-use dropscale::io::hook::ClusterSettings;
-use dropscale::model::release::SnapshotRetention;
+use dropscale::policy::SnapshotRetention;
 use dropscale::simulator::Flaw;
 use std::sync::Arc;
 use tokio::time::sleep;
@@ -40,9 +39,7 @@ impl Bench {
 
     fn reload_retention(&self, keep: Option<usize>, configured: &[&str]) {
         let configured = configured.iter().map(ToString::to_string).collect();
-        let snapshots = SnapshotRetention { keep, configured };
-        let settings = ClusterSettings { snapshots, ..ClusterSettings::default() };
-        self.settings.update([(self.spec.name.clone(), settings)]);
+        self.reload(|_, policy| policy.snapshots = SnapshotRetention { keep, configured });
     }
 
     /// Releases a new snapshot, and returns the names of those that this has deleted.

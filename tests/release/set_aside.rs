@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::Nonce;
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::{ApiError, LastingFault, World};
 use dropscale::worker::{ClusterSetup, Setup, start};
@@ -93,7 +93,6 @@ async fn no_notification_says_rolled_back_while_the_version_serves() {
     let service = start(
         bench.cloud(3),
         Arc::new(Processes),
-        SharedSettings::none(),
         Setup::new(vec![cluster], Arc::new(|| Nonce::new(99))),
     );
     sleep(Duration::from_secs(5)).await;

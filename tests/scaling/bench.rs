@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{
-    ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
+    CloneSpec, ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
 };
-use dropscale::io::hook::{CloneHooks, ClusterSettings, Hooks, SharedSettings};
+use dropscale::config::{ClusterConfig, ReloadedSettings};
+use dropscale::io::hook::Hooks;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::Origin;
@@ -42,7 +43,7 @@ pub struct Bench {
     pub workers: Option<Workers>,
     /// Takes precedence over the programs of `workers`.
     pub hooks: Option<Arc<dyn Hooks>>,
-    pub settings: SharedSettings,
+    pub reloaded: ReloadedSettings,
     nonces: Nonces,
 }
 
@@ -73,21 +74,22 @@ impl Bench {
             policy: Arc::new(policy()),
             workers: None,
             hooks: None,
-            settings: SharedSettings::none(),
+            reloaded: ReloadedSettings::default(),
             nonces,
         }
     }
 
-    /// Changes the hooks in the configuration of all machines, as a reload does.
-    pub fn set_clone_hooks(&self, hooks: CloneHooks) {
-        let settings = ClusterSettings { hooks, ..ClusterSettings::default() };
-        self.settings.update([(self.spec.name.clone(), settings)]);
+    /// Reloads a configuration that differs from `spec` and `policy` by this change.
+    pub fn reload(&self, change: impl FnOnce(&mut CloneSpec, &mut Policy)) {
+        let mut spec = Arc::clone(&self.spec);
+        let mut policy = Arc::clone(&self.policy);
+        change(&mut Arc::make_mut(&mut spec).clone, Arc::make_mut(&mut policy));
+        self.reloaded.update(&[ClusterConfig { spec, policy, auto: false, settings: Vec::new() }]);
     }
 
     pub fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
-        let cloud = SimulatedCloud::new(self.world.clone(), Arc::new(self.clock))
-            .with_caller(caller)
-            .with_settings(self.settings.clone());
+        let cloud =
+            SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
         let cloud = self
             .workers
             .iter()
@@ -98,6 +100,7 @@ impl Bench {
     pub fn observer(&self, cloud: &Arc<SimulatedCloud>) -> Observer {
         let wanted = MetricSelection::default();
         driving::observer(Arc::clone(cloud), Arc::clone(&self.spec), wanted)
+            .with_reloaded(self.reloaded.clone())
     }
 
     pub fn scaler(&self, cloud: &Arc<SimulatedCloud>) -> Scaler {
@@ -109,7 +112,7 @@ impl Bench {
         let (spec, policy, next) =
             (Arc::clone(&self.spec), Arc::clone(&self.policy), Arc::clone(&self.nonces));
 
-        driving::controller(self.cloud(3), spec, policy, next)
+        driving::controller(self.cloud(3), spec, policy, next).with_reloaded(self.reloaded.clone())
     }
 
     /// Runs an operation that a person has confirmed.

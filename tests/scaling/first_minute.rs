@@ -4,10 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{Droplet, DropletId, Health, Nonce};
-use dropscale::io::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes,
-};
+use dropscale::cluster::{CloneSpec, Droplet, DropletId, Health, HookCommand, Nonce};
+use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes};
 use dropscale::scaling::{Change, OperationState};
 use dropscale::simulator::{FirstMinute, SshServers, World};
 use futures::future::BoxFuture;
@@ -15,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::bench::Bench;
 use crate::jobs::{BACKLOG, workers};
-use crate::random::actors::run::hooks::remote_hooks;
+use crate::random::actors::run::hooks::{add_hooks, remote_hooks};
 use crate::release::driver::{MINUTE, OLD, cluster};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -33,7 +31,7 @@ fn outage(range: Range<u64>) -> FirstMinute {
 }
 
 /// Gives the droplets that are created from now on this first minute.
-fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> SshServers {
+fn with_servers(bench: &mut Bench, hooks: CloneSpec, minute: FirstMinute) -> SshServers {
     let newest =
         bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
     let servers = SshServers::new(&bench.world, move |id| {
@@ -44,7 +42,7 @@ fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> Ss
         .clone()
         .map_or(Arc::new(Processes) as Arc<dyn Hooks>, |workers| Arc::new(workers));
     bench.hooks = Some(servers.client(0, hooks.prepare.clone(), programs));
-    bench.set_clone_hooks(hooks);
+    add_hooks(&mut Arc::make_mut(&mut bench.spec).clone, hooks);
     if bench.workers.is_some() {
         let mut queue = bench.queue();
         (queue.servers, queue.job_time) = (Some(servers.clone()), MINUTE);
@@ -52,8 +50,8 @@ fn with_servers(bench: &mut Bench, hooks: CloneHooks, minute: FirstMinute) -> Ss
     servers
 }
 
-fn only_check() -> CloneHooks {
-    CloneHooks { prepare: None, ..remote_hooks(TIMEOUT, true) }
+fn only_check() -> CloneSpec {
+    CloneSpec { prepare: None, ..remote_hooks(TIMEOUT, true) }
 }
 
 fn text(operation: &OperationState) -> &str {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use dropscale::cloud::Cloud;
 use dropscale::cluster::Nonce;
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Operation};
 use dropscale::worker::{Command, Setup, start};
 use tokio::time::sleep;
@@ -26,8 +26,7 @@ fn only_a_later_overload_teaches_a_forgotten_limit_again() {
         .with_step(50, 70.0);
     run_with(&day, async |stage| {
         let setup = Setup::new(vec![stage.setup.clone()], Arc::new(|| Nonce::new(1)));
-        let service =
-            start(stage.cloud.clone(), Arc::new(Processes), SharedSettings::none(), setup);
+        let service = start(stage.cloud.clone(), Arc::new(Processes), setup);
         sleep(MINUTE * 35).await;
         let forgotten = stored_limits(stage).await;
         assert_eq!(forgotten.len(), 1);

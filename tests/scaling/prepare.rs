@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{Droplet, DropletId, FailureClass, Nonce};
-use dropscale::io::hook::{
-    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Preparation,
-};
+use dropscale::cluster::{Droplet, DropletId, FailureClass, HookCommand, Nonce, Preparation};
+use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
 use dropscale::scaling::{Change, OperationState, PlanOptions};
 use dropscale::simulator::{SharedWorld, World};
 use futures::FutureExt;
@@ -96,12 +94,8 @@ impl Hooks for Preparing {
     }
 }
 
-fn prepare_with(line: &str) -> CloneHooks {
-    let command = HookCommand::Remote(line.to_owned());
-    CloneHooks {
-        prepare: Some(Preparation { command, timeout: MINUTE * 10 }),
-        ..CloneHooks::default()
-    }
+fn prepare_with(line: &str) -> Preparation {
+    Preparation { command: HookCommand::Remote(line.to_owned()), timeout: MINUTE * 10 }
 }
 
 fn is_attached(world: &World, id: u64) -> bool {
@@ -118,7 +112,7 @@ fn preparing(bench: &mut Bench, time: Duration) -> Arc<Mutex<Runs>> {
         runs: Arc::clone(&runs),
     };
     bench.hooks = Some(Arc::new(hooks));
-    bench.set_clone_hooks(prepare_with("fetch secret"));
+    Arc::make_mut(&mut bench.spec).clone.prepare = Some(prepare_with("fetch secret"));
     let (seen, has_balancer) = (Arc::clone(&runs), bench.workers.is_none());
     bench.world.with(|world| {
         let old: Vec<u64> = world.droplets().map(|droplet| droplet.id).collect();
@@ -258,7 +252,7 @@ async fn a_machine_without_the_setting_attaches_no_clone() {
     let runs = preparing(&mut bench, MINUTE * 5);
     drop(tokio::time::timeout(MINUTE * 3, bench.up()).await);
     sleep(MINUTE * 6).await;
-    bench.set_clone_hooks(CloneHooks::default());
+    Arc::make_mut(&mut bench.spec).clone.prepare = None;
     let before = bench.mutations();
     for change in [Change::Up(1), Change::Recover] {
         assert!(
@@ -304,7 +298,7 @@ async fn a_reload_reaches_an_addition_that_is_running() {
         while bench.names().is_empty() {
             sleep(Duration::from_secs(1)).await;
         }
-        bench.set_clone_hooks(prepare_with("fetch another secret"));
+        bench.reload(|clone, _| clone.prepare = Some(prepare_with("fetch another secret")));
     };
 
     let (up, ()) = tokio::join!(bench.up(), reload);

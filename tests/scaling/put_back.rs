@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{DETACHED_TAG, DropletId, Nonce, PROTECT_TAG};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Phase, Resize, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::{ClusterSetup, ClusterState, Command, Handle, Setup, start};
@@ -29,8 +29,7 @@ impl<'a> Terminal<'a> {
         let spec = Arc::clone(&bench.spec);
         let cluster = ClusterSetup { spec, policy: Arc::clone(&bench.policy), auto: false };
         let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(0xfeed)));
-        let control_loop =
-            start(bench.cloud(TERMINAL), Arc::new(Processes), SharedSettings::none(), setup);
+        let control_loop = start(bench.cloud(TERMINAL), Arc::new(Processes), setup);
         let mut terminal = Self { bench, control_loop };
         terminal.wait_until(|cluster| cluster.observation.is_some()).await;
 

@@ -16,6 +16,7 @@ use super::bench::Bench;
 use super::reboot::{assert_failed, text};
 use super::responses::site;
 use crate::driving::Drive;
+use crate::random::actors::run::queue_workers::local;
 use crate::sample::sample;
 
 /// Returns true if the hook passes for a droplet.
@@ -43,7 +44,7 @@ impl Hooks for Check {
 
 impl Bench {
     pub fn check_with(&mut self, passes: Passes) {
-        Arc::make_mut(&mut self.spec).clone.check = vec!["check".to_owned()];
+        Arc::make_mut(&mut self.spec).clone.check = Some(local("check"));
         self.hooks = Some(Arc::new(Check(self.world.clone(), passes)));
     }
 

@@ -5,10 +5,8 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::ClusterSpec;
-use dropscale::hook::{
-    CloneCall, ClusterSettings, FailedClone, HookCall, HookCommand, HookEnd, HookError, Hooks,
-};
+use dropscale::cluster::{ClusterSpec, HookCommand};
+use dropscale::io::hook::{CloneCall, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
@@ -16,7 +14,9 @@ use tokio::time::sleep;
 use super::bench::{Bench, EPOCH};
 use super::reboot::room::busy_cluster;
 use super::reboot::text;
+use crate::driving::Drive;
 use crate::jobs::workers;
+use crate::random::actors::run::queue_workers::local;
 use crate::release::driver::{MINUTE, cluster};
 
 /// Notes what it is asked for. Only the programs named `old` fail.
@@ -68,40 +68,28 @@ impl Witness {
     }
 }
 
-fn local(program: &str) -> HookCommand {
-    HookCommand::Local(vec![program.to_owned()])
-}
-
 fn remote(line: &str) -> HookCommand {
     HookCommand::Remote(line.to_owned())
 }
 
 impl Bench {
-    fn reload(&self, change: impl FnOnce(&mut ClusterSettings)) {
-        let mut settings = self.settings.of(&self.spec.name);
-        change(&mut settings);
-        self.settings.update([(self.spec.name.clone(), settings)]);
-    }
-
     fn start_with_check(&mut self, check: HookCommand) {
-        Arc::make_mut(&mut self.spec).clone.check = vec![check.name()];
-        self.reload_check(check);
+        Arc::make_mut(&mut self.spec).clone.check = Some(check);
     }
 
     fn reload_check(&self, check: HookCommand) {
-        let line = if let HookCommand::Remote(line) = check { Some(line) } else { None };
-        self.reload(|settings| settings.hooks.remote_check = line);
+        self.reload(|clone, _| clone.check = Some(check));
     }
 }
 
 /// Adds a clone, and changes the check after its first run. Returns the checks that have run.
-async fn checks_around_reload(old: HookCommand, new: HookCommand) -> Vec<HookCommand> {
+async fn checks_around_reload(old: HookCommand, new: Option<HookCommand>) -> Vec<HookCommand> {
     let mut bench = cluster(0, "");
     let witness = Witness::of(&mut bench);
     bench.start_with_check(old);
     let reload = async {
         witness.wait_for_first_command().await;
-        bench.reload_check(new);
+        bench.reload(|clone, _| clone.check = new);
     };
     tokio::join!(bench.up(), reload);
     witness.commands()
@@ -110,13 +98,35 @@ async fn checks_around_reload(old: HookCommand, new: HookCommand) -> Vec<HookCom
 #[tokio::test(start_paused = true)]
 async fn a_new_check_over_ssh_applies_to_its_next_run() {
     for old in [remote("old"), local("old")] {
-        assert_eq!(checks_around_reload(old.clone(), remote("new")).await, [old, remote("new")]);
+        let checks = checks_around_reload(old.clone(), Some(remote("new"))).await;
+        assert_eq!(checks, [old, remote("new")]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_addition_keeps_its_check_on_this_machine() {
-    assert_eq!(checks_around_reload(local("old"), local("new")).await, [local("old")]);
+    assert_eq!(checks_around_reload(local("old"), Some(local("new"))).await, [local("old")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_moves_to_this_machine_applies_to_its_next_run() {
+    let checks = checks_around_reload(remote("old"), Some(local("new"))).await;
+    assert_eq!(checks, [remote("old"), local("new")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_fails_a_removed_check_is_not_attached() {
+    for old in [remote("old"), local("old")] {
+        let mut bench = cluster(0, "");
+        let witness = Witness::of(&mut bench);
+        bench.start_with_check(old.clone());
+        bench.reload(|clone, _| clone.check = None);
+
+        let up = bench.up().await;
+
+        assert!(text(&up).contains("web001 did not pass old"), "{}", text(&up));
+        assert_eq!(witness.commands(), [old]);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,8 +145,10 @@ async fn a_running_controller_checks_and_drains_with_new_commands_over_ssh() {
     let witness = Witness::of(&mut bench);
     bench.down().await;
     let mut controller = bench.controller();
-    bench.reload_check(remote("new check"));
-    bench.reload(|settings| settings.hooks.remote_drain = Some("new drain".to_owned()));
+    bench.reload(|clone, _| {
+        clone.check = Some(remote("new check"));
+        clone.drain = Some(remote("new drain"));
+    });
     witness.commands.lock().unwrap().clear();
 
     let evaluation = controller.evaluate().await.unwrap();
@@ -152,10 +164,10 @@ async fn record_applies_to_a_clone_that_is_failing_its_check() {
         let mut bench = cluster(0, "");
         let witness = Witness::of(&mut bench);
         bench.start_with_check(local("old"));
-        bench.reload(|settings| settings.records = !records);
+        bench.configure().records = !records;
         let reload = async {
             witness.wait_for_first_command().await;
-            bench.reload(|settings| settings.records = records);
+            bench.reload(|_, policy| policy.records = records);
         };
 
         tokio::join!(bench.up(), reload);
@@ -173,7 +185,7 @@ async fn scale_on_errors_applies_to_the_next_decision() {
     let mut controller = bench.controller();
     assert_eq!(controller.evaluate().await.unwrap().decision.desired, 5);
 
-    bench.reload(|settings| settings.ignores_errors = true);
+    bench.reload(|_, policy| policy.scales_on_errors = false);
 
     assert_eq!(controller.evaluate().await.unwrap().decision.desired, 4);
 }
@@ -184,7 +196,7 @@ async fn a_cluster_that_is_no_longer_configured_keeps_its_last_settings() {
     let witness = Witness::of(&mut bench);
     bench.start_with_check(remote("old"));
     bench.reload_check(remote("new"));
-    bench.settings.update([("other".to_owned(), ClusterSettings::default())]);
+    bench.reloaded.update(&[]);
 
     assert_eq!(text(&bench.up().await), "web001 is serving");
     assert_eq!(witness.commands(), [remote("new")]);

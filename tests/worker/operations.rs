@@ -6,7 +6,7 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Pause, TemporaryLimits};
 use dropscale::control::{scaling, worker};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
 use dropscale::simulator::ApiFault;
 use dropscale::worker::{Command, ConnectionState, EventKind, Setup};
@@ -197,12 +197,8 @@ async fn a_range_is_applied_and_commands_for_missing_clusters_are_ignored() {
 async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops() {
     let Stage { cloud, handle, .. } = Stage::new(false).interrupted_by(cluster(false)).await;
     drop(handle);
-    let mut handle = worker::start(
-        cloud,
-        Arc::new(Processes),
-        SharedSettings::none(),
-        Setup::new(vec![cluster(false)], nonces()),
-    );
+    let mut handle =
+        worker::start(cloud, Arc::new(Processes), Setup::new(vec![cluster(false)], nonces()));
     let base = |state: &Arc<worker::AppState>| {
         state.clusters[0]
             .observation
@@ -224,7 +220,7 @@ async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops
 async fn a_confirmed_pause_survives_a_reload() {
     let (_, cloud) = world();
     let setup = Setup::new(vec![cluster(false)], nonces());
-    let mut handle = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+    let mut handle = worker::start(cloud, Arc::new(Processes), setup);
     let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
     let now = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
 
@@ -244,7 +240,7 @@ async fn a_confirmed_pause_survives_a_reload() {
 async fn a_pause_and_limits_are_written_although_the_stop_follows_at_once() {
     let (_, cloud) = world();
     let setup = Setup::new(vec![cluster(false)], nonces());
-    let mut handle = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+    let mut handle = worker::start(cloud, Arc::new(Processes), setup);
     let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
     let at = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
 

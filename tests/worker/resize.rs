@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, TemporaryLimits};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Operation, OperationKind, Resize, Selection};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
 use dropscale::worker::ClusterState;
@@ -30,8 +30,7 @@ impl Machine {
         let mut cluster = cluster(false);
         Arc::make_mut(&mut cluster.policy).max = max;
         let setup = Setup::new(vec![cluster], nonces());
-        let mut handle =
-            start(Arc::clone(cloud), Arc::new(Processes), SharedSettings::none(), setup);
+        let mut handle = start(Arc::clone(cloud), Arc::new(Processes), setup);
         handle.state.wait_for(|state| state.clusters[0].observation.is_some()).await.unwrap();
         Self(handle)
     }

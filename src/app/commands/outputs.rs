@@ -47,7 +47,6 @@ impl CommandOutputs {
             let mut controller = Controller::new(
                 cloud.clone(),
                 cloud.hooks(),
-                cloud.cluster_settings(),
                 Arc::clone(&setup.spec),
                 Arc::clone(&setup.policy),
                 Duration::ZERO,

@@ -99,7 +99,6 @@ impl Scene {
             spec: self.spec(),
             policy: self.policy(),
             past: Past::UNKNOWN,
-            ignores_errors: false,
         };
         let decided = Decided {
             observation: Arc::new(self.observation.clone()),
@@ -109,7 +108,6 @@ impl Scene {
             policy: Arc::clone(self.policy()),
             spec: self.spec(),
             past: evidence.past,
-            ignores_errors: false,
             stolen_percents: &[].into(),
         };
         let evaluation = Evaluation::new(decided, &mut CauseHistory::default());

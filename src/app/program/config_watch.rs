@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use crate::config::{Config, ConfigErrors, Environment, Flags, ProgramConfig};
+use crate::config::{self, Config, ConfigErrors, Environment, Flags};
 use crate::model::cluster::ClusterSpec;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
@@ -61,12 +61,12 @@ impl ConfigWatch {
         &mut self,
         flags: &Flags,
         environment: &Environment,
-    ) -> Option<Result<ProgramConfig, ConfigErrors>> {
+    ) -> Option<Result<Config, ConfigErrors>> {
         let flags = flags.clone();
         let environment = environment.clone();
         // The name has the version, so that a read that hangs does not block that of the next one.
         let name = format!("the configuration {:?}", self.version);
-        let loaded = self.run(name, move || ProgramConfig::load(&flags, &environment)).await;
+        let loaded = self.run(name, move || config::load(&flags, &environment)).await;
         self.is_hanging = loaded.is_none();
         loaded
     }

@@ -13,7 +13,7 @@ use super::json::SCALE_GO_METRICS;
 use super::request_cache::CacheFolder;
 use super::token_expiry::advise_renewal;
 use crate::app::program::options::Global;
-use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
+use crate::config::{self, Config, Environment, Flags, Token};
 use crate::control::journal::{Author, JournalWriter};
 use crate::control::observe::{CachedMetrics, MetricSelection, Observer};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
@@ -21,11 +21,9 @@ use crate::control::scaling::Nonces;
 use crate::control::worker::{Controller, SharedCache};
 use crate::io::cloud::ConsistentCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource, WaitListener};
-use crate::io::hook::SharedSettings;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::{ClusterSpec, Metric, Nonce, Observation, seconds_left};
 use crate::model::policy::{ForecastMode, Policy};
-use crate::model::release::SnapshotRetention;
 
 /// How long threads may take to end after the command.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
@@ -35,8 +33,6 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// A configuration and a client for its account.
 pub struct Session {
     pub config: Config,
-    /// The warnings that `doctor` only shows as notes. See [`ProgramConfig::notes`].
-    pub config_notes: Vec<String>,
     /// The origin of the token, for messages.
     pub token_origin: String,
     /// The doctl context that the token belongs to, if any.
@@ -44,9 +40,7 @@ pub struct Session {
     pub client: Arc<Client>,
     /// The client for changes, which this session's observers and controllers then see at once.
     pub cloud: Arc<ConsistentCloud>,
-    /// The settings of each cluster. A changed configuration must be passed to them and to `hooks`.
-    pub settings: SharedSettings,
-    /// The runner of the configured hook commands.
+    /// The runner of the configured hook commands. A changed configuration must be passed to it.
     pub hooks: Arc<ConfiguredHooks>,
     /// The hooks for controllers: the configured ones, and the reading of failed clones' logs.
     pub final_logs: Arc<FinalLogsHooks>,
@@ -86,8 +80,7 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let ProgramConfig { config, cluster_settings, retention, notes } =
-            ProgramConfig::load(flags, environment)?;
+        let config = config::load(flags, environment)?;
         let token = config::token(flags, environment)?;
         let doctl_context = token.context.clone();
         let (client, token_origin) = connect(&config, token, flags, environment, console)?;
@@ -105,7 +98,7 @@ impl Session {
         if config.journal
             && let Some(folder) = &state_folder
         {
-            let limits = RecordingLimits::new(retention.days, retention.megabytes);
+            let limits = RecordingLimits::new(config.retention.days, config.retention.megabytes);
             recorder = Some(Arc::new(Recorder::new(folder, &api_url, &author.run, limits)));
             journal_writer = Some(Arc::new(JournalWriter::new(folder, author)));
         }
@@ -116,12 +109,10 @@ impl Session {
         let command_flags = ClusterFlags::new(global, &config);
         Ok(Self {
             config,
-            config_notes: notes,
             token_origin,
             doctl_context,
             client,
             cloud,
-            settings: SharedSettings::new(cluster_settings),
             hooks,
             final_logs,
             recorder,
@@ -158,13 +149,7 @@ impl Session {
     }
 
     pub fn observer_of(&self, spec: &Arc<ClusterSpec>, selection: MetricSelection) -> Observer {
-        Observer::new(
-            self.client.clone(),
-            self.final_logs.clone(),
-            self.settings.clone(),
-            Arc::clone(spec),
-            selection,
-        )
+        Observer::new(self.client.clone(), self.final_logs.clone(), Arc::clone(spec), selection)
     }
 
     /// Reads the selected cluster with the metrics that tell unhealthy droplets from others.
@@ -189,7 +174,6 @@ impl Session {
         let mut controller = Controller::new(
             self.client.clone(),
             self.final_logs.clone(),
-            self.settings.clone(),
             spec,
             policy,
             Duration::ZERO,
@@ -224,10 +208,6 @@ impl Session {
 
     pub fn spec(&self) -> &Arc<ClusterSpec> {
         &self.config.cluster().spec
-    }
-
-    pub fn snapshot_retention(&self) -> SnapshotRetention {
-        self.settings.of(&self.spec().name).snapshots
     }
 
     pub fn policy(&self) -> &Arc<Policy> {

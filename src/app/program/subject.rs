@@ -65,7 +65,7 @@ impl Unconfigured {
         let flags = &Flags { cluster: None, any_cluster: true, ..global.flags.clone() };
         let config = match config::load_without_cluster(flags, environment) {
             Some(config) => config,
-            None => config::load_ignoring_hooks(flags, environment)?,
+            None => config::load(flags, environment)?,
         };
         let hides_clusters = !config.clusters.is_empty();
         let config = Config { clusters: Vec::new(), chosen: None, ..config };

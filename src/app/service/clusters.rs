@@ -13,7 +13,7 @@ use crate::app::program::console::Console;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::app::program::unfinished::unfinished;
-use crate::config::Config;
+use crate::config::{Config, ReloadedSettings};
 use crate::control::recording::{RecentAnomalies, record_live, record_state};
 use crate::control::worker::{
     self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Reviews, Setup,
@@ -84,12 +84,9 @@ impl Running {
         self.state().clusters[0].is_operating()
     }
 
-    /// Returns true if a configuration changes nothing for this cluster.
-    fn is_unchanged_by(&self, config: &Config) -> bool {
-        let current = self.config.cluster();
-        let wanted = config.cluster();
-        current.spec == wanted.spec
-            && current.policy == wanted.policy
+    /// Returns true if this cluster can keep running with a configuration.
+    fn can_keep_running_with(&self, config: &Config) -> bool {
+        !self.config.cluster().needs_restart_for(config.cluster())
             && self.config.read_only == config.read_only
             && self.config.ssh == config.ssh
     }
@@ -99,14 +96,21 @@ pub struct Clusters<'a> {
     session: &'a Session,
     args: &'a AutoArgs,
     console: Console,
+    pub reloaded: ReloadedSettings,
     wanted: Vec<Arc<Config>>,
     running: watch::Sender<Vec<Arc<Running>>>,
 }
 
 impl<'a> Clusters<'a> {
     pub fn start(session: &'a Session, args: &'a AutoArgs, console: Console) -> Self {
-        let mut clusters =
-            Self { session, args, console, wanted: Vec::new(), running: watch::Sender::default() };
+        let mut clusters = Self {
+            session,
+            args,
+            console,
+            reloaded: ReloadedSettings::default(),
+            wanted: Vec::new(),
+            running: watch::Sender::default(),
+        };
         clusters.configure(&session.config);
         clusters.running.send_replace(
             clusters.wanted.iter().map(|config| clusters.start_one(config)).collect(),
@@ -143,7 +147,7 @@ impl<'a> Clusters<'a> {
     pub async fn apply_configuration(&self) {
         let running = self.running.borrow().clone();
         let is_wanted = |cluster: &Arc<Running>| {
-            self.wanted.iter().any(|config| cluster.is_unchanged_by(config))
+            self.wanted.iter().any(|config| cluster.can_keep_running_with(config))
         };
         let (mut kept, ended): (Vec<_>, Vec<_>) =
             running.into_iter().partition(|cluster| is_wanted(cluster) || cluster.is_operating());
@@ -165,14 +169,11 @@ impl<'a> Clusters<'a> {
     fn start_one(&self, config: &Arc<Config>) -> Arc<Running> {
         let session = self.session;
         let setup = self.setup(config);
-        let handle = worker::start(
-            Arc::clone(&session.client),
-            session.final_logs.clone(),
-            session.settings.clone(),
-            setup,
-        );
+        let handle = worker::start(Arc::clone(&session.client), session.final_logs.clone(), setup);
 
-        let reviews = start_reviews(Arc::clone(&session.client), None, handle.state.clone());
+        let with_snapshots = false;
+        let reviews =
+            start_reviews(Arc::clone(&session.client), with_snapshots, handle.state.clone());
         if self.console.format == OutputFormat::Json {
             let states = handle.state.clone();
             tokio::spawn(documents::print(
@@ -210,6 +211,7 @@ impl<'a> Clusters<'a> {
             journal_writer: self.session.journal_writer(),
             range: Duration::ZERO,
             live: Some(Arc::new(config.ssh.clone())),
+            reloaded: self.reloaded.clone(),
             ..Setup::new(vec![cluster], random_nonces())
         }
     }
@@ -221,8 +223,8 @@ impl<'a> Clusters<'a> {
 
         let source = Arc::new(config.ssh.clone());
         let clock = Arc::new(self.session.client.clock().clone());
-        let settings = self.session.settings.clone();
-        Some(record_live(Arc::clone(recorder), handle.state.clone(), source, clock, settings))
+        let reloaded = self.reloaded.clone();
+        Some(record_live(Arc::clone(recorder), handle.state.clone(), source, clock, reloaded))
     }
 
     /// Stops all control loops. Returns a line for each operation that remains unfinished.

@@ -51,7 +51,7 @@ use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::token_expiry::expiry_warning;
-use crate::config::{AlertEvent, Config, Environment, Flags, ProgramConfig};
+use crate::config::{AlertEvent, Config, Environment, Flags};
 use crate::model::cluster::short_list;
 
 /// How often the control loops are checked.
@@ -199,7 +199,7 @@ impl<'a> Service<'a> {
             tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
         }
 
-        let has_effect = loaded.clusters != self.config.clusters
+        let has_effect = has_changed_clusters(&self.config, &loaded)
             || loaded.notify != self.config.notify
             || loaded.read_only != self.config.read_only
             || loaded.ssh != self.config.ssh;
@@ -248,6 +248,12 @@ impl<'a> Service<'a> {
     }
 }
 
+fn has_changed_clusters(old: &Config, new: &Config) -> bool {
+    let mut pairs = old.clusters.iter().zip(&new.clusters);
+    old.clusters.len() != new.clusters.len()
+        || pairs.any(|(old, new)| old.settings != new.settings || old.needs_restart_for(new))
+}
+
 /// Adds the recent anomalies to a notification that they may explain.
 fn add_anomalies(notification: &mut Notification, running: &Running) {
     if !matches!(notification.event, AlertEvent::ServerErrors | AlertEvent::DropletFailing) {
@@ -282,8 +288,8 @@ impl ConfigFile<'_> {
             self.notify_of_validity(clusters, notifier);
         }
 
-        let ProgramConfig { config, cluster_settings, .. } = match loaded {
-            Ok(loaded) => loaded,
+        let config = match loaded {
+            Ok(config) => config,
             Err(errors) => {
                 tracing::error!(
                     "Keeping the old configuration, because the new one is invalid: {errors}"
@@ -296,7 +302,7 @@ impl ConfigFile<'_> {
             tracing::warn!("{warning}");
         }
         self.session.hooks.set_ssh(&config.ssh);
-        self.session.settings.update(cluster_settings);
+        clusters.reloaded.update(&config.clusters);
         notifier.configure(&config.notify);
         Some(config)
     }

@@ -363,9 +363,7 @@ impl<'a> Replay<'a> {
         }
 
         let past = Past { droplets: &self.usages, ..Past::UNKNOWN };
-        // A replay has no responses, so `scale_on_errors` changes nothing.
-        let ignores_errors = false;
-        let mut diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);
+        let mut diagnosis = diagnose(&self.observation, &self.spec, &policy, past);
         if let Some(limit) = &self.bottlenecks.limit
             && !policy.targets.is_empty()
         {

@@ -11,7 +11,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         let consequence = "No clone is removed automatically, and `deploy` is refused.";
         found.push(explain_unset("clone.drain", Level::Warning, consequence, &spec.name));
     }
-    if !spec.has_load_balancer() && spec.clone.check.is_empty() {
+    if !spec.has_load_balancer() && spec.clone.check.is_none() {
         let consequence = "Health is unknown, so a broken droplet or version is not noticed.";
         found.push(explain_unset("clone.check", Level::Info, consequence, &spec.name));
     }

@@ -7,10 +7,12 @@ use jiff::Timestamp;
 
 use super::{Balancer, Diagnosis, Survey, SurveyLogin, Topic};
 use crate::io::cloud::digitalocean::Client;
-use crate::io::hook::{CloneHooks, HookCommand, HookError};
+use crate::io::hook::HookError;
 use crate::io::live::{ProbeFailure, try_probe};
 use crate::io::ssh::Ssh;
-use crate::model::cluster::{Droplet, DropletStatus, Nonce, Observation, ReleaseState, Role};
+use crate::model::cluster::{
+    CloneSpec, Droplet, DropletStatus, HookCommand, Nonce, Observation, ReleaseState, Role,
+};
 use crate::model::findings::Level;
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -26,7 +28,7 @@ pub(crate) async fn check_by_login(
     login: SurveyLogin<'_>,
     client: &Client,
     observation: &Observation,
-    hooks: &CloneHooks,
+    clone: &CloneSpec,
     has_fast_path: bool,
 ) -> LoginChecks {
     let Some(base) = observation.base_member().map(|base| &base.droplet) else {
@@ -49,9 +51,9 @@ pub(crate) async fn check_by_login(
 
     let balancer = observation.load_balancer.as_ref().map_or(Balancer::None, Balancer::Existing);
     let (base_survey, clone_survey, mut failures) = future::join3(
-        Survey::of_base(login, client, base, balancer, &[], snapshot_time(observation, hooks)),
+        Survey::of_base(login, client, base, balancer, &[], snapshot_time(observation, clone)),
         survey_oldest_clone(login, observation),
-        try_keys(ssh, base, hooks),
+        try_keys(ssh, base, clone),
     )
     .await;
     if has_fast_path && let Err(error) = probe {
@@ -59,7 +61,7 @@ pub(crate) async fn check_by_login(
     }
 
     let mut diagnoses = Vec::new();
-    if !remote_hooks(hooks).is_empty() && has_old_dispatcher(ssh, &base_survey).await {
+    if !remote_hooks(clone).is_empty() && has_old_dispatcher(ssh, &base_survey).await {
         diagnoses.push(explain_old_dispatcher(name));
     }
     diagnoses.extend(failures);
@@ -81,8 +83,8 @@ fn about_base(level: Level, problem: String, consequence: &str, solution: &str) 
 
 /// Returns the time after which changes on the base droplet are missing from clones. `None` if
 /// clones get their code in another way.
-fn snapshot_time(observation: &Observation, hooks: &CloneHooks) -> Option<Timestamp> {
-    if hooks.prepare.is_some() {
+fn snapshot_time(observation: &Observation, clone: &CloneSpec) -> Option<Timestamp> {
+    if clone.prepare.is_some() {
         return None;
     }
     let Some(release) = &observation.release else {
@@ -140,17 +142,17 @@ struct RemoteHook<'a> {
     line: &'a str,
 }
 
-fn remote_hooks(hooks: &CloneHooks) -> Vec<RemoteHook<'_>> {
+fn remote_hooks(clone: &CloneSpec) -> Vec<RemoteHook<'_>> {
     let mut remote = Vec::new();
-    if let Some(preparation) = &hooks.prepare
+    if let Some(preparation) = &clone.prepare
         && let HookCommand::Remote(line) = &preparation.command
     {
         remote.push(RemoteHook { name: "`clone.prepare`", line });
     }
-    if let Some(line) = &hooks.remote_check {
+    if let Some(HookCommand::Remote(line)) = &clone.check {
         remote.push(RemoteHook { name: "`clone.check`", line });
     }
-    if let Some(line) = &hooks.remote_drain {
+    if let Some(HookCommand::Remote(line)) = &clone.drain {
         remote.push(RemoteHook { name: "`clone.drain`", line });
     }
     remote
@@ -158,9 +160,9 @@ fn remote_hooks(hooks: &CloneHooks) -> Vec<RemoteHook<'_>> {
 
 /// Returns what the key does not run, with the reason. No hook is run, since `clone.drain` would
 /// stop the queue worker.
-async fn try_keys(ssh: &Ssh, base: &Droplet, hooks: &CloneHooks) -> Vec<Diagnosis> {
+async fn try_keys(ssh: &Ssh, base: &Droplet, clone: &CloneSpec) -> Vec<Diagnosis> {
     let mut failures = Vec::new();
-    for RemoteHook { name, line } in remote_hooks(hooks) {
+    for RemoteHook { name, line } in remote_hooks(clone) {
         if let Err(error) = ssh.try_key(base, line, LIMIT).await {
             failures.push(explain_cannot_run(name, base, &error.to_string()));
         }

@@ -5,7 +5,8 @@ use super::{Diagnosis, Topic};
 use crate::control::observe::SnapshotUsesError;
 use crate::model::cluster::short_list;
 use crate::model::findings::Level;
-use crate::model::release::{SnapshotRetention, UnneededSnapshot};
+use crate::model::policy::SnapshotRetention;
+use crate::model::release::UnneededSnapshot;
 use crate::util::amount::plural;
 
 pub(crate) fn check_unneeded_snapshots(

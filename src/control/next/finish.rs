@@ -45,7 +45,7 @@ pub(crate) fn clones_to_drain<'a>(
     if observation.require_known_tags().is_err() {
         return Vec::new();
     }
-    let has_drain_command = !spec.clone.drain.is_empty();
+    let has_drain_command = spec.clone.drain.is_some();
     observation
         .finishing()
         .filter(|member| !member.droplet.is_kept(spec))

@@ -56,8 +56,9 @@ pub use resources::resolve::find_image;
 pub(crate) use resources::unwritten::UnwrittenTags;
 
 use self::metrics::own;
+use crate::config::ReloadedSettings;
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary, Window};
-use crate::io::hook::{Hooks, SharedSettings};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, DropletId, Metric, Observation, Responses, ScalingRecord, Series,
 };
@@ -85,7 +86,7 @@ pub struct MetricSelection {
 pub struct Observer {
     cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
-    pub settings: SharedSettings,
+    pub reloaded: ReloadedSettings,
     pub unwritten: UnwrittenTags,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
@@ -122,14 +123,13 @@ impl Observer {
     pub fn new(
         cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
-        settings: SharedSettings,
         spec: Arc<ClusterSpec>,
         selection: MetricSelection,
     ) -> Self {
         Self {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
             hooks,
-            settings,
+            reloaded: ReloadedSettings::default(),
             unwritten: UnwrittenTags::default(),
             spec,
             schedule: FetchSchedule::default(),
@@ -169,7 +169,7 @@ impl Observer {
             responses: Vec::new(),
             cloud: Arc::clone(&self.cloud),
             hooks: Arc::clone(&self.hooks),
-            settings: self.settings.clone(),
+            reloaded: self.reloaded.clone(),
             unwritten: self.unwritten.clone(),
             spec: Arc::clone(&self.spec),
             schedule: FetchSchedule::default(),
@@ -194,6 +194,12 @@ impl Observer {
             canary: self.canary.clone(),
             selection: MetricSelection::default(),
         }
+    }
+
+    /// Follows reloads of the configuration, as do the operations that use this observer.
+    #[must_use]
+    pub fn with_reloaded(self, reloaded: ReloadedSettings) -> Self {
+        Self { reloaded, ..self }
     }
 
     /// Starts with these requests, which an earlier observer has read.

@@ -12,9 +12,9 @@ use super::Recorder;
 use super::entry::{RecordedEntry, RecordedEvent};
 use super::symptom::Symptom;
 use super::writer::Entries;
+use crate::config::ReloadedSettings;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
-use crate::io::hook::SharedSettings;
 use crate::io::live::{
     Anomaly, LiveBatch, LiveSample, LiveSource, Sampler, StoredSample, Timeline, Track,
     find_anomalies,
@@ -45,7 +45,7 @@ pub fn record_live(
     mut states: watch::Receiver<Arc<AppState>>,
     source: Arc<dyn LiveSource>,
     clock: Arc<dyn Clock>,
-    settings: SharedSettings,
+    reloaded: ReloadedSettings,
 ) -> RecentAnomalies {
     let (anomalies, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
@@ -62,7 +62,7 @@ pub fn record_live(
             let state = Arc::clone(&states.borrow());
             let Some(cluster) = state.clusters.first() else { continue };
             let Some(observation) = &cluster.observation else { continue };
-            if !settings.of(&cluster.spec.name).records {
+            if !reloaded.policy(&cluster.spec, &cluster.policy).records {
                 reading = None;
                 anomalies.send_replace(Vec::new());
                 continue;

@@ -12,8 +12,8 @@ use super::{Change, Plan};
 use crate::control::observe::{SnapshotUsesError, read_snapshot_uses};
 use crate::io::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind};
 use crate::model::cluster::{ClusterSpec, Observation};
-use crate::model::policy::Policy;
-use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot, has_ended_well};
+use crate::model::policy::{Policy, SnapshotRetention};
+use crate::model::release::{SnapshotUses, UnneededSnapshot, has_ended_well};
 
 /// After this time, the account is read again before a deletion, because someone may have started
 /// to use the snapshot.
@@ -30,7 +30,7 @@ pub async fn delete_old_snapshots(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Option<String> {
-    let retention = work.run.settings.of(&work.run.spec.name).snapshots;
+    let retention = work.run.reloaded.policy(&work.run.spec, &work.run.policy).snapshots;
     if retention.keep.is_none() || !has_ended_well(observation) {
         return None;
     }
@@ -184,13 +184,13 @@ impl Plan {
     pub(crate) fn add_deleted_snapshots(
         &mut self,
         uses: &Result<SnapshotUses, SnapshotUsesError>,
-        retention: &SnapshotRetention,
         observation: &Observation,
-        settings: (&ClusterSpec, &Policy),
+        spec: &ClusterSpec,
+        policy: &Policy,
     ) -> Vec<UnneededSnapshot> {
         let deleted = match (&self.change, uses) {
             (Change::Deploy(deployment), Ok(uses)) => {
-                uses.deletable_after(deployment, observation, settings, retention)
+                uses.deletable_after(deployment, observation, spec, policy)
             }
             (Change::Deploy(deployment), Err(error)) if !deployment.is_rollback() => {
                 self.warnings.push(format!(

@@ -236,7 +236,7 @@ impl ReplacementPlan {
         if self.order == ReplacementOrder::AddFirst && has_responses && !self.ends_protection {
             usual += spec.timing.metrics_step;
         }
-        if !spec.clone.drain.is_empty() {
+        if spec.clone.drain.is_some() {
             hooks.push(", plus `clone.drain`");
         }
         format!("about {}{}", format_duration(usual), hooks.concat())

@@ -126,7 +126,7 @@ impl Scaler {
         let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
         Run {
             hooks: Arc::clone(&observer.hooks),
-            settings: observer.settings.clone(),
+            reloaded: observer.reloaded.clone(),
             unwritten: observer.unwritten.clone(),
             reader: AsyncMutex::new(Reader {
                 observer: observer.with_writes_of(Arc::clone(&cloud)),
@@ -239,7 +239,7 @@ mod tests {
     use crate::control::scaling::Change;
     use crate::control::scaling::run::Meanwhile;
     use crate::control::scaling::tests::policy;
-    use crate::io::hook::{Processes, SharedSettings};
+    use crate::io::hook::Processes;
     use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 
     #[tokio::test(start_paused = true)]
@@ -254,7 +254,6 @@ mod tests {
         let observer = Observer::new(
             cloud.clone(),
             Arc::new(Processes),
-            SharedSettings::none(),
             Arc::clone(&spec),
             MetricSelection::default(),
         );

@@ -9,7 +9,7 @@ use futures::future;
 use crate::control::observe::{MetricSelection, Observer};
 use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
-use crate::io::hook::{Hooks, SharedSettings};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
     TagValue, elapsed, format_duration, format_time_left,
@@ -73,8 +73,6 @@ pub struct TagRemoval {
     pub removed: Vec<String>,
     pub kept: Vec<(String, KeptBecause)>,
     hooks: Arc<dyn Hooks>,
-    /// The clusters' settings, which are needed to recognise the tag of `clone.prepare`.
-    settings: SharedSettings,
 }
 
 /// The other resources in the account that can depend on a tag.
@@ -91,13 +89,12 @@ impl TagRemoval {
     pub async fn plan(
         cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
-        settings: SharedSettings,
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
         databases: &[Database],
     ) -> Result<Self, UndoError> {
-        let observation = observer(&cloud, &hooks, &settings, spec).read().await?;
+        let observation = observer(&cloud, &hooks, spec).read().await?;
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
@@ -127,7 +124,7 @@ impl TagRemoval {
                 None => removed.push(tag.name),
             }
         }
-        Ok(Self { observation, removed, kept, hooks, settings })
+        Ok(Self { observation, removed, kept, hooks })
     }
 
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag
@@ -160,7 +157,7 @@ impl TagRemoval {
             lease.acquire().await?;
         }
 
-        let current = observer(cloud.client(), &self.hooks, &self.settings, spec)
+        let current = observer(cloud.client(), &self.hooks, spec)
             .with_writes_of(Arc::clone(cloud))
             .read()
             .await?;
@@ -199,16 +196,10 @@ impl From<OperationError> for UndoError {
     }
 }
 
-fn observer(
-    cloud: &Arc<dyn Cloud>,
-    hooks: &Arc<dyn Hooks>,
-    settings: &SharedSettings,
-    spec: &Arc<ClusterSpec>,
-) -> Observer {
+fn observer(cloud: &Arc<dyn Cloud>, hooks: &Arc<dyn Hooks>, spec: &Arc<ClusterSpec>) -> Observer {
     Observer::new(
         Arc::clone(cloud),
         Arc::clone(hooks),
-        settings.clone(),
         Arc::clone(spec),
         MetricSelection::default(),
     )

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{HookCall, SharedSettings};
-use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Nonce};
+use super::{HookCall, program_name};
+use crate::model::cluster::{Droplet, DropletId, HookCommand, Nonce, Preparation};
 
 /// How long one run of `clone.check` may take.
 const CHECK_LIMIT: Duration = Duration::from_secs(30);
@@ -30,52 +30,14 @@ pub struct FailedClone {
     pub at: Timestamp,
 }
 
-/// The command of a hook, and where it runs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum HookCommand {
-    /// A program on this machine, and its arguments.
-    Local(Vec<String>),
-    /// A line for the user's shell on the droplet.
-    Remote(String),
-}
-
 impl HookCommand {
-    pub(crate) fn is_remote(&self) -> bool {
-        matches!(self, Self::Remote(_))
-    }
-
     /// Returns the command's name without its arguments, which may contain a secret.
-    pub fn name(&self) -> String {
-        let line = match self {
-            Self::Local(words) => return super::program_name(words),
-            Self::Remote(line) => line,
-        };
-
-        let is_path_character = |c: char| c.is_alphanumeric() || "/._-~".contains(c);
-        match line.split_whitespace().next() {
-            Some(program) if program.chars().all(is_path_character) => {
-                format!("{program} over SSH")
-            }
-            _ => "a command over SSH".to_owned(),
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::Local(words) => program_name(words),
+            Self::Remote(_) => self.program(),
         }
     }
-}
-
-/// The hook settings that `CloneSpec` cannot hold. For a check or drain command that runs over SSH,
-/// `CloneSpec` only has the display name.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct CloneHooks {
-    pub prepare: Option<Preparation>,
-    pub remote_check: Option<String>,
-    pub remote_drain: Option<String>,
-}
-
-/// The hook `clone.prepare`, which makes a new clone ready for its check.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Preparation {
-    pub command: HookCommand,
-    /// The timeout of the preparation, including the wait for the first login.
-    pub timeout: Duration,
 }
 
 /// One run of a hook for a droplet.
@@ -92,8 +54,7 @@ pub struct CloneCall {
 }
 
 impl CloneCall {
-    pub(crate) fn check(settings: &SharedSettings, spec: &ClusterSpec, droplet: &Droplet) -> Self {
-        let command = choose(settings.of(&spec.name).hooks.remote_check, &spec.clone.check);
+    pub(crate) fn check(command: HookCommand, droplet: &Droplet) -> Self {
         Self {
             command,
             droplet: droplet.clone(),
@@ -103,13 +64,7 @@ impl CloneCall {
         }
     }
 
-    pub(crate) fn drain(
-        settings: &SharedSettings,
-        spec: &ClusterSpec,
-        droplet: &Droplet,
-        limit: Duration,
-    ) -> Self {
-        let command = choose(settings.of(&spec.name).hooks.remote_drain, &spec.clone.drain);
+    pub(crate) fn drain(command: HookCommand, droplet: &Droplet, limit: Duration) -> Self {
         Self { command, droplet: droplet.clone(), limit, has_output: true, mark: None }
     }
 
@@ -152,12 +107,5 @@ impl CloneCall {
             limit: self.limit,
             has_output: self.has_output,
         }
-    }
-}
-
-fn choose(remote: Option<String>, local: &[String]) -> HookCommand {
-    match remote {
-        Some(line) => HookCommand::Remote(line),
-        None => HookCommand::Local(local.to_vec()),
     }
 }

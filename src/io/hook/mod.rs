@@ -1,11 +1,10 @@
 //! Runs the commands that users have configured. `process` runs one on this machine, and `clone`
 //! has those for a cluster's droplets. `contact` distinguishes temporary connection failures from
-//! lasting ones. `settings` says which hooks a cluster has.
+//! lasting ones.
 
 mod clone;
 mod contact;
 mod process;
-mod settings;
 
 use std::fmt;
 use std::time::Duration;
@@ -14,12 +13,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 pub(crate) use self::clone::WAIT_FOR_CLOUD_INIT;
-pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparation};
+pub use self::clone::{CloneCall, FailedClone};
 pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
-pub use self::settings::{ClusterSettings, SharedSettings};
-use crate::model::cluster::{ClusterSpec, Droplet, Nonce};
+use crate::model::cluster::{ClusterSpec, Droplet, HookCommand, Nonce};
 use crate::util::text::clean;
 
 #[derive(Debug, Clone)]
@@ -100,7 +98,7 @@ impl From<Result<String, HookError>> for HookEnd {
 }
 
 /// Runs hooks. Simulations in virtual time have their own implementation. A cluster's hooks are
-/// listed in [`SharedSettings`], so that no implementation can leave one out.
+/// listed in its `CloneSpec`, so that no implementation can leave one out.
 pub trait Hooks: fmt::Debug + Send + Sync {
     /// Returns the standard output of a program that succeeds. Dropping the future kills the
     /// program.

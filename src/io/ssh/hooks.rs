@@ -9,10 +9,9 @@ use futures::future::{BoxFuture, pending};
 use super::proof::{FOUND, find_request, run_request};
 use super::{Captured, Purpose, Ssh, SshError, StartError};
 use crate::io::hook::{
-    CloneCall, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes, describe_failure,
-    run_here,
+    CloneCall, HookCall, HookEnd, HookError, Hooks, Processes, describe_failure, run_here,
 };
-use crate::model::cluster::{Droplet, Nonce};
+use crate::model::cluster::{Droplet, HookCommand, Nonce};
 
 /// How long a droplet may take to say whether a command is running.
 const QUESTION_LIMIT: Duration = Duration::from_secs(30);

@@ -101,7 +101,7 @@ impl Observation {
             Some(StuckDrain::Kept)
         } else if member.is_off() {
             None
-        } else if spec.clone.drain.is_empty() {
+        } else if spec.clone.drain.is_none() {
             Some(StuckDrain::NoCommand)
         } else if member.droplet.has_tag(DRAIN_FAILED_TAG) {
             Some(StuckDrain::Fails)

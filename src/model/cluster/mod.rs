@@ -10,6 +10,7 @@ mod arrival;
 mod billing;
 mod finishing;
 mod format;
+mod hook;
 mod intake;
 mod member;
 mod metrics;
@@ -38,6 +39,7 @@ pub use format::{format_duration, format_time_left, seconds_left, short_list};
 // `dollars` and `plural` are re-exported because the library has released them under this path.
 pub use crate::util::amount::{dollars, plural};
 pub(crate) use format::{round_estimate, start_sentence};
+pub use hook::{HookCommand, Preparation};
 pub use intake::Intake;
 pub use member::{MassFailure, Member};
 pub use metrics::load::{Estimate, LiveCpu, LiveLoad, LoadSample};

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Droplet, ownership_tag};
+use super::{Droplet, HookCommand, Preparation, ownership_tag};
 
 /// The resources of a cluster, and how its clones are made.
-///
-/// This struct and the types of its fields are released and cannot grow, because other programs
-/// write them as literals. A new setting is a field of `ClusterSettings`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterSpec {
     pub name: String,
@@ -51,7 +48,7 @@ impl Default for LogSource {
 impl ClusterSpec {
     /// Returns true if `clone.check` is the health check.
     pub(crate) fn has_own_checks(&self) -> bool {
-        !self.has_load_balancer() && !self.clone.check.is_empty()
+        !self.has_load_balancer() && self.clone.check.is_some()
     }
 
     /// Describes a group that is only watched. It names no resource, so no operation can be planned
@@ -78,7 +75,7 @@ impl ClusterSpec {
 
     /// Returns true if a removal may interrupt jobs, because nothing tells when a clone is idle.
     pub(crate) fn lacks_drain(&self) -> bool {
-        !self.has_load_balancer() && self.clone.drain.is_empty()
+        !self.has_load_balancer() && self.clone.drain.is_none()
     }
 
     /// The tag of the clones that dropscale created for this cluster.
@@ -92,7 +89,8 @@ impl ClusterSpec {
     }
 }
 
-/// Settings of new clones. `None` and empty lists mean the same as for the base droplet.
+/// Settings of new clones. Except for the hooks, `None` and empty lists mean the same as for the base
+/// droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CloneSpec {
     /// The size's slug.
@@ -118,12 +116,13 @@ pub struct CloneSpec {
     pub monitoring: bool,
     /// More tags, besides the cluster's.
     pub extra_tags: Vec<String>,
-    /// A program and its arguments, which must succeed before the clone gets requests. Empty if
-    /// there is none.
-    pub check: Vec<String>,
-    /// Without a load balancer: a program that stops the clone from taking jobs, and succeeds once
-    /// it is idle. Empty if there is none.
-    pub drain: Vec<String>,
+    /// The hook that runs once for a new clone, before its check.
+    pub prepare: Option<Preparation>,
+    /// The hook that must succeed before the clone gets requests.
+    pub check: Option<HookCommand>,
+    /// Without a load balancer: the hook that stops the clone from taking jobs, and succeeds once
+    /// it is idle.
+    pub drain: Option<HookCommand>,
     /// After this time, a clone that is still not idle is reported.
     pub drain_timeout: Duration,
 }
@@ -142,8 +141,9 @@ impl Default for CloneSpec {
             user_data: None,
             monitoring: true,
             extra_tags: Vec::new(),
-            check: Vec::new(),
-            drain: Vec::new(),
+            prepare: None,
+            check: None,
+            drain: None,
             drain_timeout: Duration::from_secs(6 * 3600),
         }
     }

@@ -236,7 +236,7 @@ fn check_health(
         return None;
     }
 
-    let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+    let is_own_check = !spec.has_load_balancer() && spec.clone.check.is_some();
     Some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
 }
 

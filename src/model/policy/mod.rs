@@ -43,7 +43,9 @@ pub use rule::surge::Surge;
 pub use rule::target;
 pub(crate) use rule::unknown_source::has_load_just_fallen;
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
-pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+pub use thresholds::{
+    ForecastMode, Policy, ReleasePolicy, ScalingMode, SnapshotRetention, Thresholds,
+};
 pub(crate) use warning::{Strain, Warning, WarningKind, Warnings};
 pub(crate) use words::capacity::{format_estimate, format_rate, format_requests};
 pub(crate) use words::explain::{Explanation, NAME_WIDTH, first_fitting};

@@ -38,11 +38,9 @@ pub enum ForecastMode {
     Full,
 }
 
-/// When to scale.
-///
-/// This struct is released and cannot grow, because other programs write it as a literal. A new
-/// setting is a field of `ClusterSettings`, and is passed to the rule that needs it.
+/// When to scale a cluster, how to release to it, and what to keep of it.
 #[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Policy {
     /// The minimum number of serving droplets, at least 1.
     pub min: usize,
@@ -62,6 +60,8 @@ pub struct Policy {
     pub own_metrics: BTreeMap<Metric, MetricOrigin>,
     /// Whether live samples add droplets as soon as the CPUs are full.
     pub fast_path: bool,
+    /// Whether errors and slow responses add droplets, and teach how much load a droplet can take.
+    pub scales_on_errors: bool,
     /// More droplets must be needed for this long before any are added.
     pub stabilization_up: Duration,
     /// Fewer droplets must be needed for this long before any are removed.
@@ -82,6 +82,10 @@ pub struct Policy {
     pub replace_unhealthy_after: Option<Duration>,
     /// How versions are released.
     pub release: ReleasePolicy,
+    /// Which snapshots are kept after a release.
+    pub snapshots: SnapshotRetention,
+    /// Whether dropscale logs in to droplets to record their programs and final logs.
+    pub records: bool,
     /// The percentage of server errors that is a problem if it lasts.
     pub warn_errors: Option<f64>,
     /// The percentage from which a disk is nearly full.
@@ -126,6 +130,15 @@ impl Default for ReleasePolicy {
     }
 }
 
+/// What the configuration says about snapshots.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SnapshotRetention {
+    /// `release.keep_snapshots`. Without it, nothing is deleted.
+    pub keep: Option<usize>,
+    /// The snapshot of each configured cluster, by name or ID.
+    pub configured: Vec<String>,
+}
+
 impl Default for Policy {
     fn default() -> Self {
         Self {
@@ -138,6 +151,7 @@ impl Default for Policy {
             targets: Thresholds::new(),
             own_metrics: BTreeMap::new(),
             fast_path: false,
+            scales_on_errors: true,
             stabilization_up: Duration::ZERO,
             stabilization_down: Duration::from_secs(600),
             max_step: None,
@@ -148,6 +162,8 @@ impl Default for Policy {
             stale_after: Duration::from_secs(600),
             replace_unhealthy_after: None,
             release: ReleasePolicy::default(),
+            snapshots: SnapshotRetention::default(),
+            records: false,
             warn_errors: Some(5.0),
             warn_disk: Some(90.0),
             drains_like_balancer: false,

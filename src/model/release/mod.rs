@@ -37,7 +37,6 @@ pub use request::named_rollback::{NamedRollback, NoRollback};
 pub(crate) use request::{NOT_TAKEN, ReleaseStart};
 pub(crate) use rollout::{Rollout, is_replaceable};
 #[doc(hidden)]
-pub use snapshots::SnapshotRetention;
 pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unused_snapshots};
 pub(crate) use step::base_problem::BaseProblem;
 pub(crate) use step::base_retirement::RetirementObstacle;

@@ -11,20 +11,11 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
     SnapshotProof, SnapshotRequest, Tag, TagValue,
 };
-use crate::model::policy::Policy;
+use crate::model::policy::{Policy, SnapshotRetention};
 use crate::util::amount::plural;
 
 /// The monthly price of a gigabyte of snapshots, in US dollars. The API does not report it.
 const PRICE_PER_GB: f64 = 0.06;
-
-/// What the configuration says about snapshots.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SnapshotRetention {
-    /// `release.keep_snapshots`. Without it, nothing is deleted.
-    pub keep: Option<usize>,
-    /// The snapshot of each configured cluster, by name or ID.
-    pub configured: Vec<String>,
-}
 
 /// The snapshots of an account, and everything that can refer to one.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -191,9 +182,10 @@ impl SnapshotUses {
         &self,
         deployment: &Deployment,
         observation: &Observation,
-        (spec, policy): (&ClusterSpec, &Policy),
-        retention: &SnapshotRetention,
+        spec: &ClusterSpec,
+        policy: &Policy,
     ) -> Vec<UnneededSnapshot> {
+        let retention = &policy.snapshots;
         let mut after = match deployment.check(observation, spec, policy) {
             Ok(ReleaseStart::Write(after)) => *after,
             Ok(ReleaseStart::Running) => observation.clone(),

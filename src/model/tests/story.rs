@@ -32,7 +32,6 @@ pub struct Story {
     pub records: Vec<ScalingRecord>,
     pub unanswered_shares: Vec<Sample>,
     pub usages: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
-    pub ignores_errors: bool,
     pub next_id: u64,
 }
 
@@ -60,7 +59,6 @@ impl Story {
             records: Vec::new(),
             unanswered_shares: Vec::new(),
             usages: BTreeMap::new(),
-            ignores_errors: false,
             next_id: 0,
         };
         for _ in 0..droplets {
@@ -196,7 +194,7 @@ impl Story {
             unanswered_shares: &self.unanswered_shares,
             ..Past::UNKNOWN
         };
-        diagnose(&self.observation, &self.spec, &self.policy, past, self.ignores_errors)
+        diagnose(&self.observation, &self.spec, &self.policy, past)
     }
 
     pub fn decision(&self) -> Decision {

@@ -332,20 +332,22 @@ fn a_clone_that_was_taken_back_in_vain_is_tried_again() {
     assert!(failing(tried_again, 2, 0.12).desired() > 5);
 }
 
+/// Sets `scale_on_errors = false`.
+fn ignoring(mut story: Story) -> Story {
+    story.policy.scales_on_errors = false;
+    story
+}
+
 #[test]
 fn a_droplet_of_a_person_is_named_and_stays_until_the_traffic_falls() {
     let story = Story::new(4).fine(30, 220.0).scaled_to(5, Motive::Manual);
     let story = story.with_samples(3, 220.0, 0.12, 100.0);
     assert!(story.desired() == 5 && story.says("errors rose from"));
-    assert_eq!(
-        Story { ignores_errors: true, ..story }.with_samples(10, 150.0, 0.12, 100.0).desired(),
-        4
-    );
+    assert_eq!(ignoring(story).with_samples(10, 150.0, 0.12, 100.0).desired(), 4);
 }
 
 #[test]
 fn without_scale_on_errors_only_the_hold_and_the_return_of_a_removal_remain() {
-    let ignoring = |story| Story { ignores_errors: true, ..story };
     assert_eq!(ignoring(known_good()).overloaded(10, 186.0, 0.6).desired(), 3);
 
     let removal = ignoring(Story::new(4)).fine(30, 160.0).scales_to(3);

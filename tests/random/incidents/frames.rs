@@ -7,7 +7,7 @@ use std::time::Duration;
 use crossterm::event::KeyCode;
 use dropscale::cluster::Nonce;
 use dropscale::control::recording::Recorder;
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::Change;
 use dropscale::simulator::{SimulatedCloud, World};
 use dropscale::tui::{Options, fixtures};
@@ -192,7 +192,7 @@ async fn start_demo() -> Night {
     let cloud = SimulatedCloud::new(night.world.clone(), Arc::clone(night.world.clock()));
     let setup = Setup::new(vec![night.cluster.clone()], Arc::new(|| Nonce::new(fastrand::u64(..))));
     let setup = Setup { range: MINUTE * 5, ..setup };
-    let worker = start(Arc::new(cloud), Arc::new(Processes), SharedSettings::none(), setup);
+    let worker = start(Arc::new(cloud), Arc::new(Processes), setup);
     let recorder = Recorder::new(night.folder.path(), API, "demo", RETENTION);
     night.service = Some((worker, Arc::new(recorder)));
     night

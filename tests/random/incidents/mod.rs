@@ -13,12 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, Nonce};
-use dropscale::config::parse_str;
+use dropscale::config::{ClusterConfig, ReloadedSettings, parse_str};
 use dropscale::control::recording::{
     Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
     record_state,
 };
-use dropscale::io::hook::{ClusterSettings, Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::model::release::Deployment;
 use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, World};
@@ -96,7 +96,6 @@ impl Night {
         start(
             cloud,
             Arc::new(Processes),
-            SharedSettings::none(),
             Setup { read_only, range, focus: read_only.then_some(0), ..setup },
         )
     }
@@ -118,11 +117,18 @@ impl Night {
 
     fn record_programs(&self) {
         let (handle, recorder) = self.service.as_ref().unwrap();
-        let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
-        let settings = SharedSettings::new([(self.cluster.spec.name.clone(), recording)]);
+        let mut cluster = ClusterConfig {
+            spec: Arc::clone(&self.cluster.spec),
+            policy: Arc::clone(&self.cluster.policy),
+            auto: true,
+            settings: Vec::new(),
+        };
+        Arc::make_mut(&mut cluster.policy).records = true;
+        let reloaded = ReloadedSettings::default();
+        reloaded.update(&[cluster]);
         let source = Arc::new(self.world.clone());
         let clock = Arc::clone(self.world.clock());
-        record_live(Arc::clone(recorder), handle.state.clone(), source, clock, settings);
+        record_live(Arc::clone(recorder), handle.state.clone(), source, clock, reloaded);
     }
 
     async fn pass(&self, minutes: u32) {

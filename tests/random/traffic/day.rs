@@ -389,7 +389,8 @@ impl Day {
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
              clone_prefix = 'web'\nload_balancer = 'web-lb'\nmin = {min}\nmax = {max}\n\
-             timing = {{ {timing} }}\n{}",
+             timing = {{ {timing} }}\nscale_on_errors = {}\n{}",
+            !self.ignores_errors,
             self.rule.settings()
         );
         let config = dropscale::config::parse_str(&text, "day").unwrap();

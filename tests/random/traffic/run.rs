@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::{RecordedReason, ScalingRecord};
-use dropscale::io::hook::{ClusterSettings, SharedSettings};
 use dropscale::model::findings::Level;
 use dropscale::observe::CachedMetrics;
 use dropscale::scaling::Nonces;
@@ -256,12 +255,9 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
         if let Some((load, age_minutes)) = day.stored_limit {
             world.with(|world| store_limit(world, load, age_minutes, day.size));
         }
-        let settings =
-            ClusterSettings { ignores_errors: day.ignores_errors, ..ClusterSettings::default() };
-        let settings = SharedSettings::new([("web".to_owned(), settings)]);
 
         let stage = Stage {
-            cloud: Arc::new(simulation.cloud().with_settings(settings)),
+            cloud: Arc::new(simulation.cloud()),
             setup: day.setup(),
             nonces: simulation.nonces,
             statements: Mutex::default(),

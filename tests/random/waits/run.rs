@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Metric, Nonce};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::model::release::Deployment;
 use dropscale::scaling::Phase;
 use dropscale::scaling::{Change, Outcome};
@@ -41,7 +41,7 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     let counter = AtomicU64::new(1_000);
     let nonces = Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed)));
     let setup = Setup::new(vec![cluster], nonces);
-    let service = start(bench.cloud(SERVICE), Arc::new(Processes), SharedSettings::none(), setup);
+    let service = start(bench.cloud(SERVICE), Arc::new(Processes), setup);
 
     let mut facts = Facts::default();
     let subject = bench.world.with(|world| world.droplets().last().unwrap().id);

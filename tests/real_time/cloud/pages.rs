@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cloud::digitalocean::{Client, ClientOptions};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::simulator::Scenario;
 
@@ -23,16 +23,11 @@ async fn fault_26_droplets_on_all_pages_are_found() {
         );
         let spec =
             Arc::clone(&dropscale::config::parse_str(&config, "pages").unwrap().cluster().spec);
-        let seen = Observer::new(
-            cloud.clone(),
-            Arc::new(Processes),
-            SharedSettings::none(),
-            spec,
-            MetricSelection::default(),
-        )
-        .read()
-        .await
-        .unwrap();
+        let seen =
+            Observer::new(cloud.clone(), Arc::new(Processes), spec, MetricSelection::default())
+                .read()
+                .await
+                .unwrap();
         assert_eq!(
             seen.snapshot.as_ref().map(|it| it.name.as_str()),
             Some(snapshot),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::Nonce;
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::simulator::{ApiFault, Call, LastingFault, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{self, ClusterSetup, Handle};
 use tempfile::TempDir;
@@ -213,7 +213,7 @@ impl<'a> Harness<'a> {
         let clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
         let cloud = Arc::new(SimulatedCloud::new(self.api.world.clone(), clock));
         let setup = worker::Setup { focus: None, ..setup };
-        worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup)
+        worker::start(cloud, Arc::new(Processes), setup)
     }
 
     /// Lets the control loop make this many more changes. For the cloud, it is dead afterwards.

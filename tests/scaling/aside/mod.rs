@@ -13,7 +13,7 @@ use std::time::Duration;
 use dropscale::cloud::Clock;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Metric, Nonce};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Operation, Outcome, Resize};
 use dropscale::simulator::{ApiFault, Call};
 use dropscale::worker::{
@@ -74,7 +74,7 @@ impl Bench {
     fn control_loop(&self, caller: u32, auto: bool) -> Handle {
         let cluster = ClusterSetup { spec: self.spec.clone(), policy: self.policy.clone(), auto };
         let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
-        start(self.cloud(caller), Arc::new(Processes), SharedSettings::none(), setup)
+        start(self.cloud(caller), Arc::new(Processes), setup)
     }
 
     fn controller_of(&self, caller: u32) -> Controller {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Nonce;
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault, LastingFault, World};
 use dropscale::worker::{ClusterSetup, EventKind, Handle, Setup, start};
@@ -225,8 +225,7 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
                 auto: is_stricter_on,
             };
             let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
-            let _stricter =
-                start(bench.cloud(12), Arc::new(Processes), SharedSettings::none(), setup);
+            let _stricter = start(bench.cloud(12), Arc::new(Processes), setup);
             let removal = bench.by_command(Change::Down(Selection::Count(1))).await;
             assert!(!removal.is_some_and(|it| it.is_done()), "seed {seed}");
             pending::<()>().await;

@@ -16,6 +16,7 @@ use super::{
     BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WHILE_CHECKED, WHILE_CREATED, assert_done, rush,
 };
 use crate::driving::Drive;
+use crate::random::actors::run::queue_workers::local;
 use crate::release::driver::MINUTE;
 use crate::sample::pairs;
 use crate::scaling::bench::Bench;
@@ -46,7 +47,7 @@ impl Hooks for Check {
 async fn a_resumed_addition_checks_a_clone_only_before_it_gets_requests() {
     for (balancer, moment) in pairs([BY_ID, BY_TAG], [WHILE_CREATED, MINUTE * 3]) {
         let mut bench = rush(balancer).await;
-        Arc::make_mut(&mut bench.spec).clone.check = vec!["check".to_owned()];
+        Arc::make_mut(&mut bench.spec).clone.check = Some(local("check"));
         let runs = Arc::default();
         bench.hooks = Some(Arc::new(Check { world: bench.world.clone(), runs: Arc::clone(&runs) }));
 

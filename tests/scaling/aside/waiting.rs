@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce};
 use dropscale::control::journal::{self, Author, JournalWriter};
-use dropscale::io::hook::{Processes, SharedSettings};
+use dropscale::io::hook::Processes;
 use dropscale::scaling::Deployment;
 use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::{ApiError, ApiFault, Call, World};
@@ -84,7 +84,7 @@ fn start_with_history(bench: &Bench) -> (Handle, Arc<JournalWriter>, TempDir) {
         ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
     let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
     setup.journal_writer = Some(Arc::clone(&writer));
-    let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+    let laptop = start(bench.cloud(PERSON), Arc::new(Processes), setup);
     (laptop, writer, folder)
 }
 

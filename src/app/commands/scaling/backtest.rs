@@ -186,7 +186,7 @@ async fn replay_file(
 
     let has_config = has_config(global, environment);
     let config = if has_config {
-        config::load_ignoring_hooks(&global.flags, environment)?
+        config::load(&global.flags, environment)?
     } else {
         console.note(
             "No configuration found: using the default settings and the recommended CPU target",
@@ -294,10 +294,7 @@ async fn observe(
 
     let mut bottlenecks = Bottlenecks { imbalance, limit: None };
     if let Subject::Cluster(session) = subject {
-        let spec = session.spec();
-        let ignores_errors = session.settings.of(&spec.name).ignores_errors;
-        let diagnosis =
-            diagnose(&observation, spec, session.policy(), Past::UNKNOWN, ignores_errors);
+        let diagnosis = diagnose(&observation, session.spec(), session.policy(), Past::UNKNOWN);
         bottlenecks.limit = diagnosis.learned_limit().cloned();
     }
     Ok((observation, Measured { past: traffic, bottlenecks }))

@@ -128,7 +128,7 @@ fn requested_limits(
 
 /// Returns why this machine follows no learned limit, if it does not.
 fn reason_to_ignore(session: &Session) -> Option<&'static str> {
-    if session.settings.of(&session.spec().name).ignores_errors {
+    if !session.policy().scales_on_errors {
         return Some("`scale_on_errors = false`");
     }
     if session.policy().targets.is_empty() {

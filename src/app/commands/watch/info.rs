@@ -11,7 +11,7 @@ use crate::app::program::json;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::service::find_config_in_use;
-use crate::config::{Environment, Flags, ProgramConfig};
+use crate::config::{self, Environment, Flags};
 use crate::io::cloud::Cloud;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -29,7 +29,7 @@ pub fn check(
 ) -> Result<Exit, Failure> {
     let file = find_config_in_use(environment).or_else(|| global.flags.config.clone());
     let flags = Flags { any_cluster: true, config: file, ..global.flags.clone() };
-    let config = ProgramConfig::load(&flags, environment)?.config;
+    let config = config::load(&flags, environment)?;
     for warning in &config.warnings {
         console.warn(warning);
     }

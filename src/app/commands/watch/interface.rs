@@ -21,14 +21,16 @@ use crate::app::program::subject::Unconfigured;
 use crate::app::program::token_expiry::expiry_warning;
 use crate::app::program::unfinished::{not_carried_out, not_sent, unfinished};
 use crate::config::keymap::PageName;
-use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags};
+use crate::config::{
+    self, Config, ConfigError, ConfigErrors, Environment, Flags, ReloadedSettings,
+};
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{
     self, AccountSetup, AppState, ClusterSetup, Command, Handle, Reviews, Setup, SharedCache,
     start_reviews,
 };
 use crate::io::cloud::digitalocean::Client;
-use crate::io::hook::{Hooks, Processes, SharedSettings};
+use crate::io::hook::{Hooks, Processes};
 use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
@@ -118,14 +120,7 @@ fn watch_account(
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
 
     account.client.stop_waiting_for_limits();
-    let sources = start(
-        &runtime,
-        Arc::clone(&account.client),
-        Arc::new(Processes),
-        SharedSettings::none(),
-        setup,
-        None,
-    );
+    let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup, None);
     repeat_warnings(&sources.handle, &account.config, global, environment);
     let (_sender, options) = watch::channel(Options {
         cluster,
@@ -150,6 +145,7 @@ fn show_clusters(
         // A command that opens a page only watches, and must not start autoscaling.
         auto: cluster.auto && first_page.is_none(),
     });
+    let reloaded = ReloadedSettings::default();
     let setup = Setup {
         account: Some(AccountSetup { timing: config.cluster().spec.timing.clone(), group: None }),
         focus: Some(config.selected()),
@@ -157,6 +153,7 @@ fn show_clusters(
         dry_run: session.dry_run,
         journal_writer: session.journal_writer(),
         live: Some(Arc::new(Arc::clone(&session.hooks))),
+        reloaded: reloaded.clone(),
         ..Setup::new(clusters.collect(), random_nonces())
     };
 
@@ -178,7 +175,6 @@ fn show_clusters(
         &runtime,
         Arc::clone(&session.client),
         session.final_logs.clone(),
-        session.settings.clone(),
         setup,
         session.shared_cache(),
     );
@@ -198,7 +194,7 @@ fn show_clusters(
         Flags { any_cluster: true, ..global.flags.clone() },
         environment.clone(),
         Arc::clone(&session.hooks),
-        session.settings.clone(),
+        reloaded,
         sources.handle.commands.clone(),
         InterfaceUpdates { options: options_sender, config: config_sender },
     ));
@@ -265,7 +261,7 @@ async fn follow_configuration(
     flags: Flags,
     environment: Environment,
     hooks: Arc<ConfiguredHooks>,
-    settings: SharedSettings,
+    reloaded: ReloadedSettings,
     commands: mpsc::Sender<Command>,
     updates: InterfaceUpdates,
 ) {
@@ -278,12 +274,11 @@ async fn follow_configuration(
 
         let Some(loaded) = watch.load(&flags, &environment).await else { continue };
         if let Ok(loaded) = &loaded {
-            hooks.set_ssh(&loaded.config.ssh);
-            settings.update(loaded.cluster_settings.clone());
-            updates.config.send_replace(Some(Arc::new(loaded.config.clone())));
+            hooks.set_ssh(&loaded.ssh);
+            reloaded.update(&loaded.clusters);
+            updates.config.send_replace(Some(Arc::new(loaded.clone())));
         }
-        let reloaded = loaded.map(|loaded| loaded.config);
-        for command in apply_configuration(&mut config, reloaded, &updates.options) {
+        for command in apply_configuration(&mut config, loaded, &updates.options) {
             // Sending only fails while the interface is closing.
             let _ = commands.send(command).await;
         }
@@ -321,13 +316,13 @@ fn apply_configuration(
     commands
 }
 
-/// Replaces the clusters whose settings have changed, and returns a command for each of them.
+/// Replaces the clusters whose tasks need a restart, and returns a command for each of them.
 fn update_clusters(config: &mut Config, reloaded: &Config) -> Vec<Command> {
     let mut commands = Vec::new();
     for (index, current) in config.clusters.iter_mut().enumerate() {
         let same_name = reloaded.clusters.iter().find(|other| other.spec.name == current.spec.name);
         let Some(updated) = same_name else { continue };
-        if updated.spec == current.spec && updated.policy == current.policy {
+        if !current.needs_restart_for(updated) {
             continue;
         }
 
@@ -461,13 +456,13 @@ pub fn start(
     runtime: &Runtime,
     cloud: Arc<Client>,
     hooks: Arc<dyn Hooks>,
-    settings: SharedSettings,
     setup: Setup,
     cache: Option<SharedCache>,
 ) -> Sources {
     let _context = runtime.enter();
-    let handle = worker::start_with_cache(cloud.clone(), hooks, settings.clone(), setup, cache);
-    let reviews = start_reviews(cloud, Some(settings), handle.state.clone());
+    let handle = worker::start_with_cache(cloud.clone(), hooks, setup, cache);
+    let with_snapshots = true;
+    let reviews = start_reviews(cloud, with_snapshots, handle.state.clone());
     let (_, config) = watch::channel(None);
     Sources { handle, reviews, config }
 }
@@ -530,7 +525,7 @@ mod tests {
                 "default_cluster = 'web'\n[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\n\
                  snapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = false\n{settings}"
             );
-            config::ProgramConfig::parse(&text, "config.toml").unwrap().config
+            config::parse_str(&text, "config.toml").unwrap()
         };
         !update_clusters(&mut parse(old), &parse(new)).is_empty()
     }

@@ -103,7 +103,7 @@ fn flags() -> Flags {
 
 fn clusters() -> Vec<CompletionCandidate> {
     let flags = Flags { any_cluster: true, cluster: None, ..flags() };
-    let Ok(config) = config::load_ignoring_hooks(&flags, &Environment::current()) else {
+    let Ok(config) = config::load(&flags, &Environment::current()) else {
         return Vec::new();
     };
     config.clusters.iter().map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
@@ -139,7 +139,7 @@ fn ask_api(
     let flags = flags();
     let environment = Environment::current();
     let names = block_on(async {
-        let config = config::load_ignoring_hooks(&flags, &environment)?;
+        let config = config::load(&flags, &environment)?;
         let token = config::token(&flags, &environment)?;
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
 

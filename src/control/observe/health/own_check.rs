@@ -256,7 +256,8 @@ impl Observer {
     }
 
     fn start_due_checks(&mut self, members: &[&Member], now: Timestamp) {
-        let is_remote = self.settings.of(&self.spec.name).hooks.remote_check.is_some();
+        let Some(check) = self.reloaded.clone_spec(&self.spec).check else { return };
+        let is_remote = check.is_remote();
         for member in members {
             let is_canary = member.replaces.is_some();
             let on_fault =
@@ -265,7 +266,7 @@ impl Observer {
             if self.is_check_due(member.droplet.id, on_fault, now) {
                 let hooks = Arc::clone(&self.hooks);
                 let clock = self.cloud.clock().clone();
-                let call = CloneCall::check(&self.settings, &self.spec, &member.droplet);
+                let call = CloneCall::check(check.clone(), &member.droplet);
                 self.own_checks.start(hooks, clock, call, on_fault);
             }
         }

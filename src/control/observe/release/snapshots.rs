@@ -5,7 +5,8 @@ use futures::future;
 
 use crate::io::cloud::{Cloud, CloudError, DropletListing};
 use crate::model::cluster::{ClusterSpec, Image, Observation};
-use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot};
+use crate::model::policy::SnapshotRetention;
+use crate::model::release::{SnapshotUses, UnneededSnapshot};
 
 /// Why it is unknown which snapshots are in use.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

@@ -10,7 +10,7 @@ impl Observer {
     /// include the preparation. Until a preparation has been measured, the tag has its timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
-        let configured = self.settings.of(&self.spec.name).hooks.prepare;
+        let configured = self.reloaded.clone_spec(&self.spec).prepare;
         let tag_on_base = observation.preparation_tag(&self.spec).cloned();
 
         match (configured, tag_on_base) {

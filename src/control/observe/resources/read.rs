@@ -178,7 +178,7 @@ impl Observer {
 
     /// Returns true if a new clone counts as tested although its responses are unknown.
     pub(crate) fn are_errors_optional(&self) -> bool {
-        self.canary.are_errors_optional || !self.spec.clone.check.is_empty()
+        self.canary.are_errors_optional || self.spec.clone.check.is_some()
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read

@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep};
 
 use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Meanwhile};
+use crate::control::scaling::run::{DropletWork, Meanwhile, Run};
 use crate::io::hook::{CloneCall, Contact, HookError};
-use crate::model::cluster::{Droplet, FailureClass, format_duration};
+use crate::model::cluster::{Droplet, FailureClass, HookCommand, format_duration};
 
 /// The pause between two runs of `clone.check`.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ pub async fn wait_for_check(
     droplet: &Droplet,
 ) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
-    if work.run.settings.of(&spec.name).hooks.remote_check.is_none() {
+    if !work.run.check_command().is_some_and(|check| check.is_remote()) {
         return Ok(None);
     }
 
@@ -60,19 +60,20 @@ pub async fn run_check(
     droplet: &Droplet,
     if_unrunnable: IfUnrunnable,
 ) -> Result<Option<String>, OperationError> {
-    let Some(program) = work.run.spec.clone.check.first() else { return Ok(None) };
-    let runs = Box::pin(repeat(work, droplet, program, if_unrunnable));
+    let Some(check) = &work.run.spec.clone.check else { return Ok(None) };
+    let runs = Box::pin(repeat(work, droplet, check, if_unrunnable));
     work.wait_on(droplet.id, Meanwhile::KeepLock, runs).await
 }
 
 async fn repeat(
     work: &DropletWork<'_>,
     droplet: &Droplet,
-    program: &str,
+    check: &HookCommand,
     if_unrunnable: IfUnrunnable,
 ) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
     let hooks = &*work.run.hooks;
+    let program = check.program();
     let mut contact = Contact::default();
     let deadline = Instant::now() + spec.timing.health;
     let needs_access = if_unrunnable != IfUnrunnable::PassWithoutAccess;
@@ -80,7 +81,8 @@ async fn repeat(
     work.note(format!("running {program}"));
     loop {
         work.check_lock_if_held().await?;
-        let call = hooks.run_for(CloneCall::check(&work.run.settings, spec, droplet));
+        let command = work.run.check_command().unwrap_or_else(|| check.clone());
+        let call = hooks.run_for(CloneCall::check(command, droplet));
         match contact.attempt(async { call.await.result }).await {
             Ok(()) => return Ok(None),
             Err(HookError::CannotRun(_)) if if_unrunnable != IfUnrunnable::Fail => {
@@ -108,5 +110,12 @@ async fn repeat(
                 sleep(PAUSE).await;
             }
         }
+    }
+}
+
+impl Run {
+    /// Returns `clone.check` as it is configured now.
+    pub fn check_command(&self) -> Option<HookCommand> {
+        self.reloaded.clone_spec(&self.spec).check
     }
 }

@@ -28,7 +28,7 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
 
 pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let run = work.run;
-    let records = run.settings.of(&run.spec.name).records;
+    let records = run.reloaded.policy(&run.spec, &run.policy).records;
     if !run.hooks.wants_final_logs(records) {
         return;
     }

@@ -38,7 +38,7 @@ impl Form {
         match self {
             Self::Balancer => confirmation::join(work, droplet, observation).await,
             // A person takes "serving" for a result. Autoscaling would repeat the remark all day.
-            Self::Jobs if work.run.spec.clone.check.is_empty() && work.run.options.is_confirmed => {
+            Self::Jobs if work.run.spec.clone.check.is_none() && work.run.options.is_confirmed => {
                 let remark = jobs::join(work, droplet).await?;
                 Ok(Joined::Serving(remark.or(Some(UNCHECKED.to_owned()))))
             }
@@ -56,7 +56,7 @@ impl Form {
     ) -> Result<Option<String>, OperationError> {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
-            Self::Jobs if work.run.spec.clone.check.is_empty() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.to_owned())),
             // Any machine with the token may power a worker on, even one without its SSH key.
             Self::Jobs => {
                 work.enter(Phase::Health);
@@ -108,7 +108,7 @@ impl Form {
                 wait_for_health(work, balancer, droplet, observation, results, Meanwhile::KeepLock)
                     .await
             }
-            Self::Jobs if work.run.spec.clone.check.is_empty() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.to_owned())),
             Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await,
         }
     }

@@ -172,7 +172,7 @@ impl HealthWait<'_> {
     /// either, none will come. A release keeps waiting, and so does a series without `clone.check`.
     fn may_give_up(&self) -> bool {
         let needs_proof = matches!(self.results, HealthResults::Proof)
-            && self.work.run.spec.clone.check.is_empty();
+            && self.work.run.spec.clone.check.is_none();
         let has_others =
             self.observation.serving().any(|other| other.droplet.id != self.droplet.id);
         has_others && !needs_proof && self.observation.releasing.is_none()
@@ -234,7 +234,7 @@ impl HealthWait<'_> {
         if !matches!(self.results, HealthResults::Proof) {
             return Ok(Some(remark));
         }
-        if !work.run.spec.clone.check.is_empty() {
+        if work.run.spec.clone.check.is_some() {
             run_check(work, droplet, IfUnrunnable::Fail).await?;
             return Ok(None);
         }

@@ -8,14 +8,15 @@ use jiff::Timestamp;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FINISHING, Removal};
 use super::{TaggedClone, final_logs};
+use crate::config::ReloadedSettings;
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, OperationError};
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
-use crate::io::hook::{CloneCall, HookError, Hooks, SharedSettings};
+use crate::io::hook::{CloneCall, HookError, Hooks};
 use crate::model::cluster::{
-    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation,
-    OperationTag, UNPREPARED_TAG, elapsed,
+    CloneSpec, ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member,
+    Observation, OperationTag, UNPREPARED_TAG, elapsed,
 };
 use crate::model::policy::Refusal;
 
@@ -219,7 +220,7 @@ pub enum DrainAnswer {
 pub async fn ask_if_idle(
     cloud: &dyn Cloud,
     hooks: &dyn Hooks,
-    settings: &SharedSettings,
+    reloaded: &ReloadedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
@@ -227,7 +228,7 @@ pub async fn ask_if_idle(
     let answer = if droplet.is_off() {
         Ok(())
     } else {
-        drain_despite_one_fault(hooks, settings, spec, droplet, cloud.clock().now()).await
+        drain_despite_one_fault(hooks, reloaded, spec, droplet, cloud.clock().now()).await
     };
 
     let is_tagged_as_failed = droplet.has_tag(DRAIN_FAILED_TAG);
@@ -253,16 +254,16 @@ pub async fn ask_if_idle(
 
 async fn drain_despite_one_fault(
     hooks: &dyn Hooks,
-    settings: &SharedSettings,
+    reloaded: &ReloadedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<(), HookError> {
-    let connection_fault = match drain(hooks, settings, spec, droplet, now).await {
+    let connection_fault = match drain(hooks, reloaded, spec, droplet, now).await {
         Err(error) if error.is_of_connection() => error,
         answer => return answer,
     };
-    match drain(hooks, settings, spec, droplet, now).await {
+    match drain(hooks, reloaded, spec, droplet, now).await {
         // The first fault says more than the pause that follows it.
         Err(HookError::LoginPaused(_)) => Err(connection_fault),
         answer => answer,
@@ -273,12 +274,17 @@ async fn drain_despite_one_fault(
 /// that hook can still start its workers.
 async fn drain(
     hooks: &dyn Hooks,
-    settings: &SharedSettings,
+    reloaded: &ReloadedSettings,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<(), HookError> {
-    if may_be_preparing(hooks, settings, spec, droplet, now).await? {
+    let CloneSpec { prepare, drain, drain_timeout, .. } = reloaded.clone_spec(spec);
+    let Some(command) = drain else {
+        return Err(HookError::CannotRun("`clone.drain` is not set".to_owned()));
+    };
+    let prepare_timeout = prepare.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
+    if may_be_preparing(hooks, prepare_timeout, spec, droplet, now).await? {
         return Err(HookError::Failed {
             code: Some(BUSY),
             text: "`clone.prepare` is still running".to_owned(),
@@ -286,22 +292,20 @@ async fn drain(
         });
     }
 
-    let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
-    hooks.run_for(CloneCall::drain(settings, spec, droplet, limit)).await.result
+    let limit = drain_timeout.max(SHORTEST_LIMIT);
+    hooks.run_for(CloneCall::drain(command, droplet, limit)).await.result
 }
 
 /// Asks the droplet whether `clone.prepare` is running. If the question cannot be run, that only
 /// counts as an error until the hook's timeout has long passed.
 async fn may_be_preparing(
     hooks: &dyn Hooks,
-    settings: &SharedSettings,
+    timeout: Duration,
     spec: &ClusterSpec,
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<bool, HookError> {
     let Some(addition) = droplet.preparing() else { return Ok(false) };
-    let preparation = settings.of(&spec.name).hooks.prepare;
-    let timeout = preparation.map_or(LONGEST_PREPARATION, |hook| hook.timeout);
     let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
 
     match hooks.is_running(droplet, &addition.nonce).await {

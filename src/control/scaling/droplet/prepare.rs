@@ -29,10 +29,10 @@ use super::{Form, TaggedClone};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, Run, lock};
 use crate::io::cloud::Cloud;
-use crate::io::hook::{CloneCall, Contact, HookEnd, HookError, Preparation};
+use crate::io::hook::{CloneCall, Contact, HookEnd, HookError};
 use crate::model::cluster::{
-    Droplet, FailureClass, OperationTag, UNPREPARED_TAG, format_duration, parse_preparation,
-    preparation_tag,
+    Droplet, FailureClass, OperationTag, Preparation, UNPREPARED_TAG, format_duration,
+    parse_preparation, preparation_tag,
 };
 
 /// The pauses before each repetition of `clone.prepare`. Together they outlast a temporary fault,
@@ -277,7 +277,7 @@ fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
 impl Run {
     /// Returns `clone.prepare`, if this machine has the setting.
     pub fn preparation(&self) -> Option<Preparation> {
-        self.settings.of(&self.spec.name).hooks.prepare
+        self.reloaded.clone_spec(&self.spec).prepare
     }
 
     /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A

@@ -81,7 +81,7 @@ pub enum Recheck {
 impl Recheck {
     /// Runs the hook once, before the droplet leaves.
     pub async fn before_step(work: &DropletWork<'_>, droplet: &Droplet) -> Self {
-        if work.run.spec.clone.check.is_empty() {
+        if work.run.spec.clone.check.is_none() {
             Self::None
         } else if passes_now(work, droplet).await {
             Self::Required
@@ -134,7 +134,7 @@ pub async fn after_return(
     clone: &Droplet,
     observation: &Observation,
 ) -> Result<(), OperationError> {
-    if work.run.spec.clone.check.is_empty() || passes_now(work, clone).await {
+    if work.run.spec.clone.check.is_none() || passes_now(work, clone).await {
         return Ok(());
     }
     // The hook may only suit clones.
@@ -159,6 +159,6 @@ pub async fn after_return(
 }
 
 async fn passes_now(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
-    let call = CloneCall::check(&work.run.settings, &work.run.spec, droplet);
-    work.run.hooks.run_for(call).await.result.is_ok()
+    let Some(check) = work.run.check_command() else { return true };
+    work.run.hooks.run_for(CloneCall::check(check, droplet)).await.result.is_ok()
 }

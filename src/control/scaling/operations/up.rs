@@ -243,7 +243,7 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
     }
 
     // The clone joins the load balancer after its hooks.
-    let has_hooks = needs_preparation || !spec.clone.check.is_empty();
+    let has_hooks = needs_preparation || spec.clone.check.is_some();
     if has_hooks
         && let Some(balancer) = &observation.load_balancer
         && let Membership::ByTag(tag) = &balancer.membership

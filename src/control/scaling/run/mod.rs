@@ -34,9 +34,10 @@ use super::result::{DropletResult, OperationError};
 use super::{
     CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
 };
+use crate::config::ReloadedSettings;
 use crate::control::observe::{Observer, UnwrittenTags};
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
-use crate::io::hook::{Hooks, SharedSettings};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Motive, Nonce,
     Observation, OperationTag, Reservation, ScalingRecord,
@@ -95,7 +96,7 @@ pub struct LastRead {
 pub struct Run {
     pub cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
-    pub settings: SharedSettings,
+    pub reloaded: ReloadedSettings,
     pub unwritten: UnwrittenTags,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.

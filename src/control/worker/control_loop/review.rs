@@ -11,10 +11,9 @@ use tokio::sync::watch;
 use super::state::{AppState, ClusterState};
 use crate::control::observe::{CertificateWatch, SnapshotUsesError, read_snapshot_uses};
 use crate::io::cloud::digitalocean::Client;
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Observation, elapsed};
 use crate::model::findings::Notice;
-use crate::model::release::{SnapshotRetention, SnapshotUses};
+use crate::model::release::SnapshotUses;
 
 const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
 
@@ -25,8 +24,8 @@ pub type Reviews = Arc<BTreeMap<String, Review>>;
 pub struct Review {
     pub certificates: Vec<Notice>,
     pub has_sticky_sessions: bool,
-    /// The retention and what uses each snapshot. Only read if `release.keep_snapshots` is set.
-    pub snapshots: Option<(SnapshotRetention, Result<SnapshotUses, SnapshotUsesError>)>,
+    /// What uses each snapshot. Only read if `release.keep_snapshots` is set.
+    pub snapshots: Option<Result<SnapshotUses, SnapshotUsesError>>,
 }
 
 #[derive(Default)]
@@ -53,11 +52,10 @@ impl SnapshotReading {
     }
 }
 
-/// Follows a control loop on the current runtime, until it ends. Without the settings, it leaves
-/// out the snapshots.
+/// Follows a control loop on the current runtime, until it ends.
 pub(crate) fn start_reviews(
     client: Arc<Client>,
-    settings: Option<SharedSettings>,
+    with_snapshots: bool,
     mut states: watch::Receiver<Arc<AppState>>,
 ) -> watch::Receiver<Reviews> {
     let (publisher, reviews) = watch::channel(Reviews::default());
@@ -68,7 +66,7 @@ pub(crate) fn start_reviews(
             for cluster in &state.clusters {
                 let name = &cluster.spec.name;
                 let reviewer = reviewers.entry(name.clone()).or_default();
-                let was_updated = reviewer.follow(cluster, &client, settings.as_ref()).await;
+                let was_updated = reviewer.follow(cluster, &client, with_snapshots).await;
                 if was_updated {
                     publish_if_changed(&publisher, name, &reviewer.review);
                 }
@@ -93,7 +91,7 @@ impl Reviewer {
         &mut self,
         cluster: &ClusterState,
         client: &Client,
-        settings: Option<&SharedSettings>,
+        with_snapshots: bool,
     ) -> bool {
         let Some(observation) = cluster.observation.as_deref() else { return false };
         if self.refreshed_at == Some(observation.at) {
@@ -103,35 +101,24 @@ impl Reviewer {
 
         self.review.has_sticky_sessions = observation.has_sticky_sessions();
         self.review.certificates = self.certificates.check(client, observation).await;
-        let retention = settings.map(|settings| settings.of(&cluster.spec.name).snapshots);
-        match retention {
-            Some(retention) if retention.keep.is_some() => {
-                self.read_snapshots(retention, client, observation).await;
-            }
-            _ => self.review.snapshots = None,
+        if with_snapshots && cluster.policy.snapshots.keep.is_some() {
+            self.read_snapshots(client, observation).await;
+        } else {
+            self.review.snapshots = None;
         }
         true
     }
 
-    async fn read_snapshots(
-        &mut self,
-        retention: SnapshotRetention,
-        client: &Client,
-        observation: &Observation,
-    ) {
+    async fn read_snapshots(&mut self, client: &Client, observation: &Observation) {
         let reading = SnapshotReading {
             at: observation.at,
             release: observation.release.as_ref().map(|release| release.number),
             releasing: observation.releasing,
         };
         let is_current = self.snapshots_read.is_some_and(|last| last.is_current_at(reading));
-
-        let uses = if is_current && let Some((_, known_uses)) = self.review.snapshots.take() {
-            known_uses
-        } else {
+        if !is_current || self.review.snapshots.is_none() {
             self.snapshots_read = Some(reading);
-            read_snapshot_uses(client).await
-        };
-        self.review.snapshots = Some((retention, uses));
+            self.review.snapshots = Some(read_snapshot_uses(client).await);
+        }
     }
 }

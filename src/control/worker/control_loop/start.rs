@@ -17,12 +17,14 @@ use super::event;
 use super::event::EventKind;
 use super::shared_cache::SharedCache;
 use super::state::{AppState, ClusterState, ConnectionState};
+use crate::config::ReloadedSettings;
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::Nonces;
 use crate::control::worker::command::{Command, DemoCommand};
+use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::Cloud;
-use crate::io::hook::{Hooks, SharedSettings};
+use crate::io::hook::Hooks;
 use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
@@ -58,6 +60,8 @@ pub struct Setup {
     pub range: Duration,
     /// The live samples for the fast path.
     pub live: Option<Arc<dyn LiveSource>>,
+    /// Brings changes of the configuration to running work.
+    pub reloaded: ReloadedSettings,
 }
 
 impl Setup {
@@ -75,6 +79,7 @@ impl Setup {
             journal_writer: None,
             range: Duration::from_secs(3600),
             live: None,
+            reloaded: ReloadedSettings::default(),
         }
     }
 }
@@ -115,7 +120,7 @@ impl Handle {
 pub(super) struct Shared {
     pub cloud: Arc<dyn Cloud>,
     pub hooks: Arc<dyn Hooks>,
-    pub settings: SharedSettings,
+    pub reloaded: ReloadedSettings,
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
@@ -128,6 +133,25 @@ pub(super) struct Shared {
 }
 
 impl Shared {
+    /// Returns a controller whose history of metrics covers `range`.
+    pub fn controller(
+        &self,
+        spec: &Arc<ClusterSpec>,
+        policy: &Arc<Policy>,
+        range: Duration,
+    ) -> Controller {
+        Controller::new(
+            Arc::clone(&self.cloud),
+            Arc::clone(&self.hooks),
+            Arc::clone(spec),
+            Arc::clone(policy),
+            range,
+            Arc::clone(&self.nonces),
+        )
+        .with_reloaded(self.reloaded.clone())
+        .with_journal(self.journal_writer.clone())
+    }
+
     pub fn update(&self, index: usize, change: impl FnOnce(&mut ClusterState)) {
         self.state.send_modify(|state| {
             let state = Arc::make_mut(state);
@@ -142,20 +166,14 @@ impl Shared {
 }
 
 /// Starts the control loop on the current runtime.
-pub fn start(
-    cloud: Arc<impl Cloud>,
-    hooks: Arc<dyn Hooks>,
-    settings: SharedSettings,
-    setup: Setup,
-) -> Handle {
-    start_with_cache(cloud, hooks, settings, setup, None)
+pub fn start(cloud: Arc<impl Cloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
+    start_with_cache(cloud, hooks, setup, None)
 }
 
 /// Like [`start`], and shares the metrics with other commands.
 pub(crate) fn start_with_cache(
     cloud: Arc<dyn Cloud>,
     hooks: Arc<dyn Hooks>,
-    settings: SharedSettings,
     setup: Setup,
     cache: Option<SharedCache>,
 ) -> Handle {
@@ -167,7 +185,7 @@ pub(crate) fn start_with_cache(
     let shared = Arc::new(Shared {
         cloud,
         hooks,
-        settings,
+        reloaded: setup.reloaded,
         state: publisher,
         nonces: setup.nonces,
         journal_writer: setup.journal_writer,

@@ -290,7 +290,6 @@ impl ClusterState {
                 unanswered_shares: unanswered_shares.unwrap_or_default(),
                 ..Past::UNKNOWN
             },
-            ignores_errors: self.evaluation.as_ref().is_some_and(|it| it.ignores_errors),
         })
     }
 
@@ -315,7 +314,6 @@ impl ClusterState {
                 policy: Arc::clone(&self.policy),
                 spec: &self.spec,
                 past: evidence.past,
-                ignores_errors: evidence.ignores_errors,
                 stolen_percents,
             };
             self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));

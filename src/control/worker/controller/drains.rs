@@ -89,11 +89,11 @@ impl Controller {
         let id = droplet.id;
         let cloud = Arc::clone(self.observer.cloud());
         let hooks = Arc::clone(&self.observer.hooks);
-        let settings = self.observer.settings.clone();
+        let reloaded = self.observer.reloaded.clone();
         let spec = Arc::clone(&self.spec);
 
         let task = self.drains.tasks.spawn(async move {
-            let answer = ask_if_idle(&*cloud, &*hooks, &settings, &spec, &droplet).await;
+            let answer = ask_if_idle(&*cloud, &*hooks, &reloaded, &spec, &droplet).await;
             // After an error of the API, the next refresh asks again.
             DrainResult { id, name: droplet.name, answer: answer.unwrap_or(DrainAnswer::Unknown) }
         });

@@ -26,8 +26,6 @@ pub struct Evaluation {
     pub problems: Arc<ProblemList>,
     /// The policy with the limits that apply now.
     pub policy: Arc<Policy>,
-    /// Whether the configuration has `scale_on_errors = false`.
-    pub ignores_errors: bool,
     /// The share of each step's server errors that are unanswered requests.
     pub unanswered_shares: Arc<Series>,
     /// The ruler is calculated on first use, because its marks take dozens of decisions.
@@ -43,7 +41,6 @@ pub(crate) struct Decided<'a> {
     pub policy: Arc<Policy>,
     pub spec: &'a ClusterSpec,
     pub past: Past<'a>,
-    pub ignores_errors: bool,
     pub stolen_percents: &'a BTreeMap<DropletId, f64>,
 }
 
@@ -58,11 +55,9 @@ impl Evaluation {
             policy,
             spec,
             past,
-            ignores_errors,
             stolen_percents,
         } = decided;
-        let evidence =
-            Evidence { observation: &observation, spec, policy: &policy, past, ignores_errors };
+        let evidence = Evidence { observation: &observation, spec, policy: &policy, past };
         let assessment = Assessment::new(&diagnosis, evidence, stolen_percents);
 
         let circumstances = Circumstances {
@@ -90,7 +85,6 @@ impl Evaluation {
             findings,
             problems: Arc::new(problems),
             policy,
-            ignores_errors,
             unanswered_shares: Arc::new(Series::new(past.unanswered_shares.to_vec())),
             ruler: Arc::default(),
         }

@@ -27,13 +27,14 @@ use self::learned_limit::LimitWriter;
 use self::presence::{Autoscaling, announce};
 use self::runner::OperationRunner;
 use self::upgrade::{Upgrade, adopt_former_clones};
+use crate::config::ReloadedSettings;
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::observe::{CachedMetrics, MetricSelection, Observer, Samples};
 use crate::control::scaling::{
     Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
-use crate::io::hook::{Hooks, SharedSettings};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
 use crate::model::findings::{CauseHistory, findings, other_limits};
 use crate::model::policy::{
@@ -76,7 +77,6 @@ impl Controller {
     pub fn new(
         cloud: Arc<dyn Cloud>,
         hooks: Arc<dyn Hooks>,
-        settings: SharedSettings,
         spec: Arc<ClusterSpec>,
         policy: Arc<Policy>,
         range: Duration,
@@ -90,11 +90,10 @@ impl Controller {
             health_range,
             has_forecast: policy.forecast != ForecastMode::Off,
         };
-        let observer =
-            Observer::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
-                .with_custom_metrics(&policy.own_metrics)
-                .with_release_policy(&policy.release)
-                .with_targets(!policy.targets.is_empty());
+        let observer = Observer::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
+            .with_custom_metrics(&policy.own_metrics)
+            .with_release_policy(&policy.release)
+            .with_targets(!policy.targets.is_empty());
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
 
         let mut controller = Self {
@@ -124,6 +123,12 @@ impl Controller {
     pub fn with_journal(self, journal_writer: Option<Arc<JournalWriter>>) -> Self {
         let journal = Journal::new(&self.spec.name, self.cloud.clock().clone(), journal_writer);
         Self { journal, ..self }
+    }
+
+    /// Follows reloads of the configuration, as do this controller's operations.
+    #[must_use]
+    pub fn with_reloaded(self, reloaded: ReloadedSettings) -> Self {
+        Self { observer: self.observer.with_reloaded(reloaded), ..self }
     }
 
     /// Shares recent writes with this handle, so that both see each other's changes.
@@ -183,7 +188,7 @@ impl Controller {
             }
             observation.live = self.live.take();
 
-            let policy = Arc::new(self.policy.in_force(&observation));
+            let policy = Arc::new(self.policy_in_force(&observation));
             let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
             self.limit_writer.compare(&diagnosis, &observation, &self.spec);
 
@@ -199,7 +204,6 @@ impl Controller {
                 policy,
                 spec: &self.spec,
                 past: self.past(),
-                ignores_errors: self.ignores_errors(),
                 stolen_percents: &self.observer.samples().stolen_percents,
             };
             let evaluation = Evaluation::new(decided, &mut causes);
@@ -310,7 +314,7 @@ impl Controller {
     }
 
     pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> LoadDiagnosis {
-        diagnose(observation, &self.spec, policy, self.past(), self.ignores_errors())
+        diagnose(observation, &self.spec, policy, self.past())
     }
 
     fn past(&self) -> Past<'_> {
@@ -323,8 +327,9 @@ impl Controller {
         }
     }
 
-    fn ignores_errors(&self) -> bool {
-        self.observer.settings.of(&self.spec.name).ignores_errors
+    /// Returns the policy with the limits that apply now, and with what a reload has changed.
+    pub(super) fn policy_in_force(&self, observation: &Observation) -> Policy {
+        self.observer.reloaded.policy(&self.spec, &self.policy).in_force(observation)
     }
 
     /// Reads the cluster, and again if the result shows that one reading is not enough.

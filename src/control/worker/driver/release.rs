@@ -66,11 +66,9 @@ impl Controller {
         deployment: &Deployment,
         observation: &Observation,
     ) -> ConfirmedRelease {
-        let retention = self.observer.settings.of(&self.spec.name).snapshots;
-        let policy = self.policy.in_force(observation);
+        let policy = self.policy_in_force(observation);
         let uses = read_snapshot_uses(&*self.cloud).await.unwrap_or_default();
-        let deleted =
-            uses.deletable_after(deployment, observation, (&self.spec, &policy), &retention);
+        let deleted = uses.deletable_after(deployment, observation, &self.spec, &policy);
         ConfirmedRelease {
             deployment: deployment.clone(),
             approved_snapshots: UnneededSnapshot::proofs(&deleted),

@@ -178,7 +178,7 @@ impl Driver<'_> {
 /// Returns true if a new clone works. Behind a load balancer, passing `clone.check` is enough.
 fn is_proven(clone: &Member, spec: &ClusterSpec) -> bool {
     let needs_result =
-        if spec.has_load_balancer() { spec.clone.check.is_empty() } else { spec.has_own_checks() };
+        if spec.has_load_balancer() { spec.clone.check.is_none() } else { spec.has_own_checks() };
     clone.serves() && (clone.health == Health::Healthy || !needs_result)
 }
 

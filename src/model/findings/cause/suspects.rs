@@ -175,7 +175,7 @@ fn blame_new_clones(
             .run(Remedy::command("dropscale pause 30m"))
             .then(", which stops growth");
     }
-    if spec.clone.check.is_empty() {
+    if spec.clone.check.is_none() {
         step = step.then(". `clone.check` prevents this in future");
     }
     Some(clones.accuse(CauseKind::NewClones, &summary, detail, step))

@@ -64,8 +64,7 @@ impl Recommendation {
 
 /// Decides what to do with a cluster, and why.
 pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Decision {
-    let ignores_errors = false;
-    let diagnosis = diagnose(observation, spec, policy, Past::UNKNOWN, ignores_errors);
+    let diagnosis = diagnose(observation, spec, policy, Past::UNKNOWN);
     decide_after(&diagnosis, observation, spec, policy)
 }
 

@@ -167,7 +167,7 @@ impl Rollout<'_> {
     }
 
     fn counts_as_healthy(&self, clone: &Member) -> bool {
-        let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
+        let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_none();
         clone.health == Health::Healthy || (clone.health == Health::Unknown && has_no_check)
     }
 

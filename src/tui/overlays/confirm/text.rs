@@ -220,10 +220,10 @@ fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
 fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnapshot> {
     let cluster = context.cluster;
     let snapshots = context.review().and_then(|review| review.snapshots.as_ref());
-    let (Some(seen), Some((retention, uses))) = (&cluster.observation, snapshots) else {
+    let (Some(seen), Some(uses)) = (&cluster.observation, snapshots) else {
         return Vec::new();
     };
-    plan.add_deleted_snapshots(uses, retention, seen, (&cluster.spec, &cluster.policy))
+    plan.add_deleted_snapshots(uses, seen, &cluster.spec, &cluster.policy)
 }
 
 pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {

@@ -118,12 +118,7 @@ impl Living {
 
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
         let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(self.clock()));
-        Arc::new(
-            cloud
-                .with_caller(self.caller)
-                .with_hooks(self.run.hooks(self.caller))
-                .with_settings(self.run.settings(self.caller)),
-        )
+        Arc::new(cloud.with_caller(self.caller).with_hooks(self.run.hooks(self.caller)))
     }
 
     pub(super) fn spec(&self) -> Arc<ClusterSpec> {
@@ -131,7 +126,8 @@ impl Living {
     }
 
     pub(super) fn policy(&self) -> Arc<Policy> {
-        Arc::new(lock(&self.run.checker).configured.clone())
+        let snapshots = self.run.plan.retention(self.caller);
+        Arc::new(Policy { snapshots, ..lock(&self.run.checker).configured.clone() })
     }
 
     /// Nonces that contain the caller's number.

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::io::hook::{
-    CloneHooks, ClusterSettings, HookCommand, Hooks, Preparation, SharedSettings,
-};
+use dropscale::cluster::{CloneSpec, HookCommand, Preparation};
+use dropscale::io::hook::Hooks;
 use dropscale::simulator::{FirstMinute, SharedWorld, SshServers};
 use fastrand::Rng;
 
@@ -18,12 +17,19 @@ pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 pub const LONGEST_DELAY: Duration = Duration::from_secs(900);
 
 /// Runs `clone.prepare` on the droplet, and with `has_jobs` the programs of `Workers`, too.
-pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneHooks {
+pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneSpec {
     let prepare =
         Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
-    let [remote_check, remote_drain] =
-        ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
-    CloneHooks { prepare, remote_check, remote_drain }
+    let [check, drain] =
+        ["check", "drain"].map(|line| has_jobs.then(|| HookCommand::Remote(line.to_owned())));
+    CloneSpec { prepare, check, drain, ..CloneSpec::default() }
+}
+
+/// Gives `clone` the hooks that `hooks` has.
+pub fn add_hooks(clone: &mut CloneSpec, hooks: CloneSpec) {
+    clone.prepare = hooks.prepare;
+    clone.check = hooks.check.or(clone.check.take());
+    clone.drain = hooks.drain.or(clone.drain.take());
 }
 
 impl Plan {
@@ -34,6 +40,8 @@ impl Plan {
 
     /// Neither `scale.go` nor earlier versions prepare clones.
     pub(super) fn with_remote_hooks(mut self) -> Self {
+        let hooks = remote_hooks(PREPARE_TIMEOUT, self.has_jobs());
+        add_hooks(&mut self.spec.clone, hooks);
         self.chaos += LONGEST_DELAY / 2;
         for actor in self
             .actors
@@ -59,22 +67,6 @@ impl RandomRun {
         if !self.plan.has_remote_hooks() {
             return programs;
         }
-        self.servers.client(caller, self.clone_hooks().prepare, programs)
-    }
-
-    pub(super) fn settings(&self, caller: u32) -> SharedSettings {
-        let settings = ClusterSettings {
-            hooks: self.clone_hooks(),
-            snapshots: self.plan.retention(caller),
-            ..ClusterSettings::default()
-        };
-        SharedSettings::new([(self.plan.spec.name.clone(), settings)])
-    }
-
-    fn clone_hooks(&self) -> CloneHooks {
-        if !self.plan.has_remote_hooks() {
-            return CloneHooks::default();
-        }
-        remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs())
+        self.servers.client(caller, self.plan.spec.clone.prepare.clone(), programs)
     }
 }

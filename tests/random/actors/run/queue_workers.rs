@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::ClusterSpec;
+use dropscale::cluster::{ClusterSpec, HookCommand};
 use dropscale::io::hook::{HookCall, HookError, Hooks};
 use dropscale::simulator::{Call, Droplet, SharedWorld, SshServers, World};
 use futures::future::BoxFuture;
@@ -59,7 +59,13 @@ impl fmt::Debug for Workers {
 /// Turns a cluster into one without a load balancer.
 pub fn use_workers(spec: &mut ClusterSpec) {
     spec.load_balancer = String::new();
-    (spec.clone.drain, spec.clone.check) = (vec!["drain".to_owned()], vec!["check".to_owned()]);
+    spec.clone.drain = Some(local("drain"));
+    spec.clone.check = Some(local("check"));
+}
+
+/// Returns a hook that runs this program on this machine.
+pub fn local(program: &str) -> HookCommand {
+    HookCommand::Local(vec![program.to_owned()])
 }
 
 impl Queue {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{Release, ReleaseState, Version};
-use dropscale::model::release::SnapshotRetention;
+use dropscale::policy::SnapshotRetention;
 use dropscale::simulator::{Flaw, World};
 use fastrand::Rng;
 use tokio::time::sleep;

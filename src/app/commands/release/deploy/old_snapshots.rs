@@ -20,14 +20,13 @@ pub async fn add_to_plan(
     observation: &Observation,
     session: &Session,
 ) -> Vec<UnneededSnapshot> {
-    let retention = session.snapshot_retention();
     let policy = session.policy().in_force(observation);
-    if retention.keep.is_none() || deployment.is_rollback() {
+    if policy.snapshots.keep.is_none() || deployment.is_rollback() {
         return Vec::new();
     }
 
     let uses = read_snapshot_uses(&*session.cloud).await;
-    plan.add_deleted_snapshots(&uses, &retention, observation, (session.spec(), &policy))
+    plan.add_deleted_snapshots(&uses, observation, session.spec(), &policy)
 }
 
 pub fn add_to_preview(preview: &mut Preview, deleted: &[UnneededSnapshot]) {
@@ -91,7 +90,7 @@ async fn find_obstacle(session: &Session) -> String {
 
 /// Names the released snapshots that nothing uses, unless the configuration decides about them.
 pub async fn advise(observation: &Observation, session: &Session, console: Console) {
-    let retention = session.snapshot_retention();
+    let retention = &session.policy().snapshots;
     let unused = unused_snapshots(observation, session.spec());
     if retention.keep.is_some() || unused.is_empty() {
         return;
@@ -99,7 +98,7 @@ pub async fn advise(observation: &Observation, session: &Session, console: Conso
 
     // Without knowing what else uses them, there is no advice to give.
     let unneeded =
-        read_unneeded_snapshots(&*session.cloud, observation, session.spec(), &retention).await;
+        read_unneeded_snapshots(&*session.cloud, observation, session.spec(), retention).await;
     let mut unneeded = unneeded.unwrap_or_default();
     unneeded.retain(|snapshot| unused.iter().any(|image| image.id == snapshot.image.id));
 

@@ -22,13 +22,11 @@ use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, Command, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
-use crate::io::hook::{Hooks, Processes, SharedSettings};
+use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
-use prologue::{
-    DemoHooks, DemoRecording, NIGHT, PendingPast, SHOP, cannot_simulate, recording_settings,
-};
+use prologue::{DemoHooks, DemoRecording, NIGHT, PendingPast, SHOP, cannot_simulate};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = simulate::scenario_list(|name| WORTH_WATCHING.contains(&name)))]
@@ -72,8 +70,8 @@ pub fn run(
 
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let timing = cluster.spec.timing.clone();
-    let clusters = if scenario.watched { Vec::new() } else { vec![cluster.clone()] };
-    let setup = Setup {
+    let clusters = if scenario.watched { Vec::new() } else { vec![cluster] };
+    let mut setup = Setup {
         account: Some(AccountSetup { timing, group: None }),
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
@@ -93,7 +91,7 @@ pub fn run(
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     if global.flags.config.is_some() {
-        let config = config::load_ignoring_hooks(&global.flags, environment)?;
+        let config = config::load(&global.flags, environment)?;
         options = interface::with_config(&config, options);
     }
 
@@ -120,10 +118,11 @@ pub fn run(
         Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
         None => Arc::new(Processes),
     };
-    let settings =
-        if recorder.is_some() { recording_settings(&cluster) } else { SharedSettings::none() };
+    for cluster in &mut setup.clusters {
+        Arc::make_mut(&mut cluster.policy).records = recorder.is_some();
+    }
 
-    let mut sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup, None);
+    let mut sources = interface::start(&runtime, Arc::new(client), hooks, setup, None);
     let (sender, commands) = mpsc::channel(sources.handle.commands.max_capacity());
     let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
     runtime.spawn(handle_commands(world, commands, control_loop));

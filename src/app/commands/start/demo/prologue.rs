@@ -16,12 +16,11 @@ use tokio::time::sleep;
 
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::random_nonces;
+use crate::config::ReloadedSettings;
 use crate::control::recording::{FinalLogs, Recorder, RecordingLimits, record_live, record_state};
 use crate::control::worker::{self, ClusterSetup, Setup};
 use crate::io::cloud::{Clock, SystemClock};
-use crate::io::hook::{
-    ClusterSettings, FailedClone, HookCall, HookError, Hooks, Processes, SharedSettings,
-};
+use crate::io::hook::{FailedClone, HookCall, HookError, Hooks, Processes};
 use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -129,20 +128,20 @@ impl Prologue {
         recorder: Arc<Recorder>,
         end: Timestamp,
     ) {
-        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after =
-            Some(self.tick * self.replaced_after);
+        let policy = Arc::make_mut(&mut cluster.policy);
+        policy.replace_unhealthy_after = Some(self.tick * self.replaced_after);
+        policy.records = true;
         let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
         let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
-        let settings = recording_settings(&cluster);
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
-        let handle = worker::start(Arc::new(cloud), hooks, settings.clone(), setup);
+        let handle = worker::start(Arc::new(cloud), hooks, setup);
         tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
         record_live(
             Arc::clone(&recorder),
             handle.state.clone(),
             Arc::new(world.clone()),
             Arc::clone(world.clock()),
-            settings,
+            ReloadedSettings::default(),
         );
 
         // The clone is chosen at `runaway_at`, and gets worse at the two later ticks.
@@ -250,12 +249,6 @@ fn oldest_clone(world: &World) -> u64 {
     clones.map(|clone| clone.id).filter(is_member).min().unwrap_or_default()
 }
 
-/// Returns the settings of a configuration with `record = true`.
-pub fn recording_settings(cluster: &ClusterSetup) -> SharedSettings {
-    let settings = ClusterSettings { records: true, ..ClusterSettings::default() };
-    SharedSettings::new([(cluster.spec.name.clone(), settings)])
-}
-
 /// Reads final logs from the simulated droplets.
 #[derive(Debug)]
 pub struct DemoHooks {
@@ -322,7 +315,7 @@ mod tests {
             focus: Some(0),
             ..Setup::new(vec![cluster], random_nonces())
         };
-        let interface = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+        let interface = worker::start(cloud, Arc::new(Processes), setup);
         sleep(Duration::from_secs(2)).await;
         let state = Arc::clone(&interface.state.borrow());
 

@@ -11,7 +11,7 @@ use super::{FAST_RANGE, cluster, handle_commands, versions};
 use crate::app::program::exit::Failure;
 use crate::app::program::session::random_nonces;
 use crate::control::worker::{self, Handle, Setup};
-use crate::io::hook::{Processes, SharedSettings};
+use crate::io::hook::Processes;
 use crate::model::cluster::elapsed;
 use crate::simulator::{Scenario, SimulatedCloud};
 use crate::tui::Options;
@@ -46,7 +46,7 @@ impl VirtualDemo {
             range: FAST_RANGE,
             ..Setup::new(vec![cluster], random_nonces())
         };
-        let mut worker = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+        let mut worker = worker::start(cloud, Arc::new(Processes), setup);
 
         let demo_versions = world.with(|world| versions(world, scenario));
         let (sender, commands) = mpsc::channel(worker.commands.max_capacity());

@@ -38,7 +38,7 @@ use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind};
 use crate::io::hook::{is_executable, program_name};
-use crate::model::cluster::{Metric, Observation};
+use crate::model::cluster::{HookCommand, Metric, Observation};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
@@ -147,7 +147,7 @@ fn check_configuration(session: &Session) -> Vec<Diagnosis> {
     let mut found = Vec::new();
     for warning in &session.config.warnings {
         let mut diagnosis = Diagnosis::of_configuration(warning);
-        if session.config_notes.contains(warning) {
+        if session.config.notes.contains(warning) {
             diagnosis.level = Level::Info;
         }
         found.push(diagnosis);
@@ -271,9 +271,9 @@ async fn log_in_and_report(
     console: Console,
 ) -> Result<Exit, Failure> {
     let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
-    let hooks = session.settings.of(&session.spec().name).hooks;
+    let clone = &session.spec().clone;
     let LoginChecks { diagnoses, mut surveys } =
-        check_by_login(login, &session.client, observation, &hooks, session.policy().fast_path)
+        check_by_login(login, &session.client, observation, clone, session.policy().fast_path)
             .await;
     drop(logging_in);
     for mut diagnosis in diagnoses {
@@ -441,10 +441,8 @@ async fn read_program_facts(
 
 /// Returns the name of the drain program if it should run on this machine, but cannot.
 fn missing_drain(session: &Session) -> Option<String> {
-    let spec = &session.config.cluster().spec;
-    let is_local = session.settings.of(&spec.name).hooks.remote_drain.is_none();
-    let program = spec.clone.drain.first()?;
-    if is_local && !is_executable(program) { Some(program_name(&spec.clone.drain)) } else { None }
+    let Some(HookCommand::Local(words)) = &session.spec().clone.drain else { return None };
+    if is_executable(words.first()?) { None } else { Some(program_name(words)) }
 }
 
 /// Checks the resources around the cluster, which need requests and scopes of their own.
@@ -455,7 +453,7 @@ async fn check_account(
 ) -> Vec<Diagnosis> {
     let client = &*session.client;
     let spec = session.spec();
-    let retention = session.snapshot_retention();
+    let retention = &session.policy().snapshots;
     let mut found = Vec::new();
     match client.account_status().await {
         Ok(status) => found.extend(Diagnosis::of_account_status(&status)),
@@ -482,8 +480,8 @@ async fn check_account(
     if let Some(balancer) = &observation.load_balancer {
         found.extend(check_health_port(balancer));
     }
-    let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
-    found.extend(check_unneeded_snapshots(unneeded, &retention));
+    let unneeded = read_unneeded_snapshots(client, observation, spec, retention).await;
+    found.extend(check_unneeded_snapshots(unneeded, retention));
     let deletes_snapshots = retention.keep.is_some() && !session.config.read_only;
     if deletes_snapshots && !client.may_delete_snapshots().await {
         found.push(Diagnosis::of_missing_deletion_scopes());

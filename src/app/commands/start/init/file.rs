@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
 
 use crate::app::program::exit::{Exit, Failure};
-use crate::config::{Config, NewCluster, Origin, ProgramConfig, ssh_user_line, with_ssh_user};
+use crate::config::{Config, NewCluster, Origin, parse_str, ssh_user_line, with_ssh_user};
 
 /// A configuration file with one more cluster.
 pub struct NewFile {
@@ -42,7 +42,7 @@ impl NewFile {
         if let Some(user) = ssh_user {
             text = with_ssh_user(&text, user);
         }
-        ProgramConfig::parse(&text, &path.display().to_string())?;
+        parse_str(&text, &path.display().to_string())?;
         Ok(Self { text, replaces: old.is_some(), additions })
     }
 

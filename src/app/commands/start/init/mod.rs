@@ -265,7 +265,7 @@ impl<'a> Init<'a> {
         path: PathBuf,
         console: Console,
     ) -> Result<Self, Failure> {
-        let existing = config::ProgramConfig::load_existing(&global.flags, environment)?.config;
+        let existing = config::load_existing(&global.flags, environment)?;
         for warning in &existing.warnings {
             console.warn(warning);
         }
@@ -470,7 +470,7 @@ impl<'a> Init<'a> {
             cluster: Some(cluster.name.clone()),
             ..Flags::default()
         };
-        let config = config::load_ignoring_hooks(&written, &Environment::default())?;
+        let config = config::load(&written, &Environment::default())?;
         settle(&self.cloud, &config.cluster().spec, console).await;
         plan.show_result(&cluster, built, &ClusterFlags::new(self.global, &config), console)
     }

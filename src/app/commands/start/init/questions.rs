@@ -24,7 +24,7 @@ const CLUSTER_VARIABLES: [&str; 5] =
 
 /// Returns the cluster that an `.env` file configures. Each mistake names the file.
 fn load_cluster(variables: &Environment, path: &Path) -> Result<Option<ClusterConfig>, Failure> {
-    let errors = match config::load_ignoring_hooks(&Flags::default(), variables) {
+    let errors = match config::load(&Flags::default(), variables) {
         Ok(mut config) => return Ok(config.clusters.pop()),
         Err(errors) => errors,
     };

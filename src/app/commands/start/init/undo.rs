@@ -64,7 +64,6 @@ async fn plan(args: &InitArgs, session: &Session, console: Console) -> Result<Ta
     let removal = TagRemoval::plan(
         session.client.clone(),
         session.hooks.clone(),
-        session.settings.clone(),
         spec,
         args.keep_clones,
         shares_prefix,

@@ -211,8 +211,8 @@ async fn unneeded_snapshots(
     console: Console,
 ) -> Option<Vec<UnneededSnapshot>> {
     let Subject::Cluster(session) = subject else { return None };
-    let retention = session.snapshot_retention();
-    match read_unneeded_snapshots(subject.client(), observation, session.spec(), &retention).await {
+    let retention = &session.policy().snapshots;
+    match read_unneeded_snapshots(subject.client(), observation, session.spec(), retention).await {
         Ok(unneeded) => Some(unneeded),
         Err(error) => {
             let text = format!("cannot tell which snapshots are still needed: {error}");

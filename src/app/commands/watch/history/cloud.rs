@@ -15,7 +15,7 @@ use crate::config::{self, Config, Environment};
 use crate::control::observe::{MetricSelection, Observer};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
-use crate::io::hook::{Processes, SharedSettings};
+use crate::io::hook::Processes;
 use crate::model::cluster::{
     ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, format_duration,
 };
@@ -116,13 +116,7 @@ async fn read_releases(
     spec: &Arc<ClusterSpec>,
 ) -> Result<Vec<PastRelease>, Failure> {
     let metrics = MetricSelection::default();
-    let mut observer = Observer::new(
-        client,
-        Arc::new(Processes),
-        SharedSettings::none(),
-        Arc::clone(spec),
-        metrics,
-    );
+    let mut observer = Observer::new(client, Arc::new(Processes), Arc::clone(spec), metrics);
     let observation = in_time(observer.read()).await?;
     Ok(PastRelease::all(&observation))
 }

@@ -151,7 +151,7 @@ pub async fn run(
 
 /// An invalid configuration is only a warning, since the history file can be read without one.
 fn load_config(global: &Global, environment: &Environment, console: Console) -> Option<Config> {
-    let config = config::load_ignoring_hooks(&global.flags, environment);
+    let config = config::load(&global.flags, environment);
     if let Err(errors) = &config {
         console.warn(&format!(
             "showing only the history file, because the configuration is invalid: {errors}"

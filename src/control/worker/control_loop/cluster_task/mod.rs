@@ -154,17 +154,8 @@ impl<'a> ClusterTask<'a> {
 
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();
-        let mut controller = Controller::new(
-            Arc::clone(&shared.cloud),
-            Arc::clone(&shared.hooks),
-            shared.settings.clone(),
-            Arc::clone(&state.spec),
-            Arc::clone(&inbox.policy),
-            range,
-            Arc::clone(&shared.nonces),
-        )
-        .with_journal(shared.journal_writer.clone())
-        .with_upgrade(may_upgrade);
+        let mut controller =
+            shared.controller(&state.spec, &inbox.policy, range).with_upgrade(may_upgrade);
         controller.observer = controller.observer.with_checks_beside_refresh();
         if let Some(cache) = &shared.cache {
             controller = controller.with_shared_cache(Arc::clone(cache));

@@ -12,7 +12,6 @@ use super::operations::mark_crashed;
 use crate::control::scaling::{OperationState, Plan, Reporter};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
-use crate::control::worker::controller::Controller;
 use crate::control::worker::driver::Driver;
 use crate::control::worker::driver::replacement::Replacement;
 use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
@@ -96,17 +95,9 @@ impl ClusterTask<'_> {
         sender: mpsc::UnboundedSender<News>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let shared = Arc::clone(&self.shared);
-        let mut controller = Controller::new(
-            Arc::clone(&shared.cloud),
-            Arc::clone(&shared.hooks),
-            shared.settings.clone(),
-            Arc::clone(&self.state.spec),
-            Arc::clone(&self.inbox.policy),
-            Duration::ZERO,
-            Arc::clone(&shared.nonces),
-        )
-        .with_journal(shared.journal_writer.clone())
-        .with_writes_of(Arc::clone(self.runner.observer.cloud()));
+        let mut controller = shared
+            .controller(&self.state.spec, &self.inbox.policy, Duration::ZERO)
+            .with_writes_of(Arc::clone(self.runner.observer.cloud()));
 
         async move {
             // Sending fails if the control loop has ended.

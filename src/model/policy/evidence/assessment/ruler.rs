@@ -103,7 +103,7 @@ impl Ruler {
             ruler.removal.close(HoldCause::Changing);
             ruler.addition.close(HoldCause::Growing);
         }
-        if diagnosis.has_harm() && !policy.targets.is_empty() && !evidence.ignores_errors {
+        if diagnosis.has_harm() && !policy.targets.is_empty() && policy.scales_on_errors {
             ruler.addition.close(HoldCause::Visitors);
         }
 

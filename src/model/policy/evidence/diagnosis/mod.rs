@@ -147,13 +147,11 @@ pub(crate) struct Evidence<'a> {
     pub spec: &'a ClusterSpec,
     pub policy: &'a Policy,
     pub past: Past<'a>,
-    /// Whether `scale_on_errors` is turned off.
-    pub ignores_errors: bool,
 }
 
 impl Evidence<'_> {
     pub fn diagnose(self) -> LoadDiagnosis {
-        diagnose(self.observation, self.spec, self.policy, self.past, self.ignores_errors)
+        diagnose(self.observation, self.spec, self.policy, self.past)
     }
 
     pub(super) fn counts_requests(&self) -> bool {
@@ -175,9 +173,8 @@ pub(crate) fn diagnose(
     spec: &ClusterSpec,
     policy: &Policy,
     past: Past<'_>,
-    ignores_errors: bool,
 ) -> LoadDiagnosis {
-    let evidence = Evidence { observation, spec, policy, past, ignores_errors };
+    let evidence = Evidence { observation, spec, policy, past };
     let has_sample = observation.history.last().is_some_and(|last| evidence.is_fresh(last.at));
     let balancer = observation.load_balancer.as_ref();
     let steady = Steady::find_all(evidence);

@@ -136,8 +136,8 @@ impl Visitors {
 
         // Thresholds keep the rule of `scale.go`, so they only get the hold.
         let has_targets = !evidence.policy.targets.is_empty();
-        let learned =
-            if has_targets && !evidence.ignores_errors { limit::learn(&timeline) } else { None };
+        let learns = has_targets && evidence.policy.scales_on_errors;
+        let learned = if learns { limit::learn(&timeline) } else { None };
         let trouble = timeline.present_trouble();
         let known_until = trouble.map_or(timeline.steps.len(), |trouble| trouble.first);
         let known_good = timeline.known_good_load(known_until, learned.as_ref());
@@ -298,7 +298,7 @@ impl<'a> Timeline<'a> {
             return false;
         }
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
-        (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_trial(self)
+        (self.evidence.policy.scales_on_errors || misses_target) && !bottleneck::forbids_trial(self)
     }
 
     fn age(&self, step: &TrafficStep) -> Duration {
