@@ -587,32 +587,7 @@ fn user_data_is_read_from_its_file() {
 }
 
 #[test]
-fn a_program_that_uses_the_library_can_load_the_configuration_of_a_service_that_records() {
-    parse_str(
-        &crate::jobs::configuration("target.cpu = 60\nrecord = true\nclone.drain = 'true'"),
-        "config.toml",
-    )
-    .unwrap();
-}
-
-#[test]
-fn a_program_that_uses_the_library_never_scales_on_errors_against_the_setting() {
-    let load = |value: bool| {
-        let settings = format!("target.cpu = 60\nclone.drain = 'true'\nscale_on_errors = {value}");
-        parse_str(&crate::jobs::configuration(&settings), "config.toml")
-    };
-    load(true).unwrap();
-    let errors = load(false).unwrap_err().to_string();
-    assert!(errors.contains("`scale_on_errors = false`, which only the dropscale"), "{errors}");
-}
-
-#[test]
-fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks() {
-    let cluster = crate::jobs::configuration(
-        "target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }",
-    );
-    let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
-    assert!(errors.contains("only the dropscale program can run"), "{errors}");
+fn a_wrong_table_for_a_hook_is_refused_without_its_command() {
     for mistake in [
         "{ ssh = '' }",
         "{ ssh = ['secret'] }",
@@ -620,7 +595,7 @@ fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks(
         "{ shh = 'secret' }",
     ] {
         let cluster = crate::jobs::configuration(&format!("clone.drain = {mistake}"));
-        let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
+        let errors = parse_str(&cluster, "config.toml").unwrap_err().to_string();
         assert!(
             errors.contains(r#"or { ssh = "COMMAND" }, not a table"#) && !errors.contains("secret"),
             "{errors}"

@@ -148,12 +148,9 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
     let uncomment =
         |line: &str| if is_setting(line) { line[2..].to_owned() } else { line.to_owned() };
     let text = example_file();
-    let mut lines: Vec<String> = text.lines().map(uncomment).collect();
+    let lines: Vec<String> = text.lines().map(uncomment).collect();
     assert!(lines.iter().filter(|line| line.contains(" = ")).count() > 100);
     let name = folder.path().join("config.toml");
-    let errors = parse_str(&lines.join("\n"), name.to_str().unwrap()).unwrap_err().to_string();
-    assert!(errors.ends_with("which only the dropscale program can run"), "{errors}");
-    lines.retain(|line| !line.starts_with("prepare = "));
     let config = parse_str(&lines.join("\n"), name.to_str().unwrap())
         .unwrap_or_else(|errors| panic!("{errors}"));
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
