@@ -45,7 +45,7 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
     for (settings, minutes) in cases {
         let site = Site::new(BROKEN, settings);
         let started_at = Instant::now();
-        let outcome = site.change(Change::Up(1)).await;
+        let outcome = site.up().await;
 
         let text = outcome.text();
         assert!(text.contains("`timing.health`") && text.contains("doctor --rehearse"), "{text}");

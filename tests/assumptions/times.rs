@@ -14,7 +14,7 @@ async fn a_clone_is_not_judged_by_a_sample_from_its_allowance() {
         let site =
             Site::new("metrics.lag = '4m'\nboot.ready_after = '150s'", "timing.health = '181s'");
         sleep(Duration::from_secs(offset_s)).await;
-        let outcome = site.change(Change::Up(1)).await;
+        let outcome = site.up().await;
         assert_eq!(outcome.text(), "web003 is serving", "{offset_s}s");
     }
 }

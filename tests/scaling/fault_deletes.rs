@@ -9,6 +9,7 @@ use dropscale::scaling::{Change, OperationState, Outcome, Selection, new_droplet
 use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, by_hand, pending};
+use crate::driving::Drive;
 use crate::driving::Operate;
 
 const FAST: &str =
@@ -166,7 +167,7 @@ async fn fault_08_a_clone_without_an_address_or_health_is_a_failure() {
     bench.check_settled("no address");
 
     let bench = Bench::new(&format!("{FAST}\nboot = {{ sick = 1.0 }}"));
-    let operation = bench.up().await;
+    let operation = bench.controller().request(Change::Up(1)).await.unwrap();
     assert!(failure(&operation).contains("not healthy"), "{operation:#?}");
     assert_eq!(bench.mutations().iter().filter(|m| attaches(m)).count(), 1, "it was attached");
     assert_eq!(bench.names(), ["web001"]);

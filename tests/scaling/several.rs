@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::{Lock, OperationTag, PROTECT_TAG};
-use dropscale::scaling::{Change, OperationState, Outcome, Phase, Selection};
+use dropscale::scaling::{Change, Operation, OperationState, Origin, Outcome, Phase, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::Instant;
 
 use super::bench::{Bench, automatic, by_hand, pending};
-use crate::driving::Operate;
+use crate::driving::{Drive, Operate};
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -34,6 +34,11 @@ fn refused(operation: &OperationState) -> &str {
         Some(Outcome::Refused(text)) => text,
         _ => unreachable!("{operation:#?}"),
     }
+}
+
+/// An addition that waits for its clones itself, instead of handing them over to a recovery.
+fn up_to_the_end(count: usize) -> Operation {
+    Operation { change: Change::Up(count), origin: Origin::Rehearsal }
 }
 
 fn failed(operation: &OperationState) -> &str {
@@ -95,7 +100,7 @@ async fn a_clone_joins_as_soon_as_it_is_ready_although_another_one_fails() {
     };
     let up = bench
         .scaler(&cloud)
-        .operate(bench.observer(&cloud), by_hand(Change::Up(3)), Arc::new(report))
+        .operate(bench.observer(&cloud), up_to_the_end(3), Arc::new(report))
         .await;
     let text = failed(&up);
     assert!(text.starts_with("web002, web004 are serving; web003 was not healthy"), "{text}");
@@ -117,7 +122,8 @@ async fn a_clone_joins_as_soon_as_it_is_ready_although_another_one_fails() {
 #[tokio::test(start_paused = true)]
 async fn an_operation_in_which_every_clone_fails_leaves_a_backoff() {
     let bench = bench("boot = { sick = 1.0 }", 7);
-    let up = bench.up_by(2).await;
+    let up =
+        bench.controller().run(up_to_the_end(2), Arc::new(|_| {}), std::future::pending()).await;
     assert!(failed(&up).contains("web002 was removed; web003 was not healthy"), "{up:#?}");
     assert_eq!((bench.names(), bench.markers()), (vec!["web001".to_owned()], Vec::new()));
     assert!(
