@@ -76,7 +76,7 @@ impl<'a> Context<'a> {
             }
             // During a removal, this key cancels the removal instead.
             KeyAction::Operate(KeyOperation::Attach) => {
-                let is_removal = |it: RunningOperation| it.state.kind.id().is_scale_down();
+                let is_removal = |it: RunningOperation| it.state.kind.is_scale_down();
                 OwnRemoval::find(self).is_none()
                     && !RunningOperation::find(self).is_some_and(is_removal)
             }

@@ -211,7 +211,7 @@ async fn a_take_out_that_has_started_is_no_longer_invited() {
     }
 
     let is_taking_out = |state: &Arc<AppState>| {
-        state.clusters[0].running().is_some_and(|it| it.kind.key == "detach")
+        state.clusters[0].running().is_some_and(|it| it.kind.key() == "detach")
     };
     let started = tokio::time::timeout(SECOND * 60, worker.state.wait_for(is_taking_out)).await;
     screen.app.show_state(Arc::clone(&started.unwrap().unwrap()));

@@ -13,7 +13,7 @@ use dropscale::control::recording::{
     find_incidents, read_live,
 };
 use dropscale::model::findings::Level;
-use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::{Event, EventKind, PastMetrics};
 
 const START: i64 = 490_000 * HOUR_S;
@@ -345,7 +345,7 @@ fn two_removals_of_clones_with_the_same_name_are_two_events() {
     for (run, start) in [("a", START), ("b", START + 60)] {
         let mut cluster = RecordedCluster::new(2, start, folder.path(), run, RETENTION);
         let outcome = Outcome::Done("web002 was removed".to_owned());
-        let kind = EventKind::OperationEnded { kind: OperationKind::DOWN, droplet: None, outcome };
+        let kind = EventKind::OperationEnded { kind: Kind::Down, droplet: None, outcome };
         cluster.state.events = vec![Event { id: 0, at: time(start), kind, count: 1 }].into();
         cluster.pass(60);
     }

@@ -117,7 +117,7 @@ async fn autoscaling_removes_no_clone_that_the_minimum_needs_after_the_release()
     let mut bench = cluster(2, "");
     (bench.configure().min, bench.configure().scale_down) = (3, [(Metric::Load, 40.0)].into());
     bench.start("a").await;
-    assert!(bench.serve().await.iter().all(|operation| operation.kind.key == "replace"));
+    assert!(bench.serve().await.iter().all(|operation| operation.kind.key() == "replace"));
     assert_eq!(bench.creates(), 2);
 }
 

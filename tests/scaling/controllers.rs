@@ -6,7 +6,7 @@ use std::time::Duration;
 use dropscale::cluster::{Lock, Marker, Nonce, Pause};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
-    Change, OperationKind, OperationState, Outcome, Refusal, Selection, has_unfinished,
+    Change, Kind, OperationState, Outcome, Refusal, Selection, has_unfinished,
 };
 use jiff::Timestamp;
 
@@ -64,7 +64,7 @@ async fn the_marker_of_scale_go_is_respected() {
         .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
     assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
-    assert_eq!((operation.kind, bench.mutations()), (OperationKind::UP, Vec::new()));
+    assert_eq!((operation.kind, bench.mutations()), (Kind::Up, Vec::new()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, Metric, Nonce};
 
-use dropscale::scaling::{Change, OperationKind, OperationState, Outcome, Phase, Selection};
+use dropscale::scaling::{Change, Kind, OperationState, Outcome, Phase, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::{Controller, Evaluation};
 
@@ -231,7 +231,7 @@ async fn a_failing_clone_is_replaced_if_that_is_configured() {
     );
     Arc::make_mut(&mut bench.policy).replace_unhealthy_after = Some(Duration::from_secs(600));
     let (_, operation) = auto(&bench).await;
-    assert_eq!(operation.map(|operation| operation.kind), Some(OperationKind::DOWN));
+    assert_eq!(operation.map(|operation| operation.kind), Some(Kind::Down));
     auto_for_an_hour(&bench).await;
     assert_eq!(bench.names(), ["web001", "web002"]);
     assert_ne!(id(&bench, "web001"), sick);

@@ -6,7 +6,7 @@ use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
 use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord};
 use dropscale::model::findings::Level;
 use dropscale::policy::Refusal;
-use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::EventKind;
 use jiff::SignedDuration;
 
@@ -14,7 +14,7 @@ use super::decisions::with_target;
 use super::{Example, MINUTES, example, now, s};
 
 pub fn events() -> Vec<Example> {
-    let (kind, droplet) = (OperationKind::UP, Some(DropletId(2)));
+    let (kind, droplet) = (Kind::Up, Some(DropletId(2)));
     let decision = Arc::new(with_target(Metric::Cpu, 60.0, &[&[(6.0, 84.0); 10]]));
     let ended = |outcome| EventKind::OperationEnded { kind, droplet, outcome };
     let outage = CloudError {

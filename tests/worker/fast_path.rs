@@ -7,7 +7,7 @@ use std::time::Duration;
 use dropscale::cluster::Droplet;
 use dropscale::config::parse_str;
 use dropscale::io::live::{LiveSink, LiveSource};
-use dropscale::scaling::OperationKind;
+use dropscale::scaling::Kind;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
 use dropscale::worker::{ClusterSetup, Setup};
 use futures::future::BoxFuture;
@@ -136,7 +136,7 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
         1,
         "{events:#?}"
     );
-    assert_eq!(started(&stage.cluster(), OperationKind::DOWN), 0);
+    assert_eq!(started(&stage.cluster(), Kind::Down), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use dropscale::cluster::{ClusterSpec, DropletId, Lock, Metric, Nonce, Pause};
 use dropscale::config;
 use dropscale::model::findings::{Finding, Level};
 use dropscale::policy::{Policy, ScheduleEntry, SchedulePeriod};
-use dropscale::scaling::{Change, Nonces, Operation, OperationKind, Outcome};
+use dropscale::scaling::{Change, Kind, Nonces, Operation, Outcome};
 use dropscale::simulator::{
     ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
 };
@@ -180,10 +180,7 @@ fn is_running(cluster: &ClusterState) -> bool {
 }
 
 fn is_recovered(cluster: &ClusterState) -> bool {
-    cluster
-        .operation
-        .as_ref()
-        .is_some_and(|o| o.kind == OperationKind::RECOVER && o.outcome.is_some())
+    cluster.operation.as_ref().is_some_and(|o| o.kind == Kind::Recover && o.outcome.is_some())
 }
 
 /// Counts events.
@@ -195,16 +192,16 @@ fn run(cluster: usize, change: Change) -> Command {
     Command::Run { cluster, operation: Operation::requested(change) }
 }
 
-fn started(cluster: &ClusterState, kind: &OperationKind) -> usize {
+fn started(cluster: &ClusterState, kind: Kind) -> usize {
     count(
         cluster,
-        |event| matches!(event, EventKind::OperationStarted { kind: other, .. } if *other == kind),
+        |event| matches!(event, EventKind::OperationStarted { kind: other, .. } if other.whole() == kind),
     )
 }
 
 /// Counts operations that succeeded.
-fn succeeded(cluster: &ClusterState, kind: &OperationKind) -> usize {
-    let is_success = |event: &EventKind| matches!(event, EventKind::OperationEnded { kind: other, outcome: Outcome::Done(_), .. } if *other == kind);
+fn succeeded(cluster: &ClusterState, kind: Kind) -> usize {
+    let is_success = |event: &EventKind| matches!(event, EventKind::OperationEnded { kind: other, outcome: Outcome::Done(_), .. } if other.whole() == kind);
     count(cluster, is_success)
 }
 
@@ -226,14 +223,14 @@ async fn auto_scales_up_under_load_and_down_after_it() {
     stage.until("refreshed", |c| c.observation.is_some()).await;
     stage.world.with(|world| world.scale_load(3.0));
     let busy = stage.until("two serve", |c| serving(c) >= 2 && !is_running(c)).await;
-    assert!(started(&busy, OperationKind::UP) >= 1, "{:?}", busy.events);
-    assert!(succeeded(&busy, OperationKind::UP) >= 1, "{:?}", busy.events);
+    assert!(started(&busy, Kind::Up) >= 1, "{:?}", busy.events);
+    assert!(succeeded(&busy, Kind::Up) >= 1, "{:?}", busy.events);
     assert!(!busy.history.cluster.is_empty() && !busy.history.serving.is_empty());
     stage.world.with(|world| world.scale_load(0.1));
     let calm = stage
         .until("one serves", |c| serving(c) == 1 && c.observation.as_ref().unwrap().count() == 1)
         .await;
-    assert!(started(&calm, OperationKind::DOWN) >= 1, "{:?}", calm.events);
+    assert!(started(&calm, Kind::Down) >= 1, "{:?}", calm.events);
     let is_foreign = |event: &EventKind| {
         matches!(event, EventKind::DropletsAdded { .. } | EventKind::DropletsRemoved { .. })
     };
@@ -252,7 +249,7 @@ async fn a_target_adds_several_droplets_at_once() {
     stage.until("refreshed", |c| c.observation.is_some()).await;
     stage.world.with(|world| world.scale_load(3.0));
     let busy = stage.until("five serve", |c| serving(c) == 5 && !is_running(c)).await;
-    assert!(started(&busy, OperationKind::UP) <= 2, "{:?}", busy.events);
+    assert!(started(&busy, Kind::Up) <= 2, "{:?}", busy.events);
 }
 
 #[tokio::test(start_paused = true)]

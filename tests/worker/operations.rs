@@ -7,7 +7,7 @@ use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Pause, TemporaryLimits};
 use dropscale::control::{scaling, worker};
 use dropscale::io::hook::Processes;
-use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
+use dropscale::scaling::{Change, Kind, Selection, has_unfinished};
 use dropscale::simulator::ApiFault;
 use dropscale::worker::{Command, ConnectionState, EventKind, Setup};
 use tokio::time::sleep;
@@ -24,9 +24,9 @@ async fn a_second_command_is_refused_while_an_operation_runs() {
     stage.until("refreshed", |c| c.observation.is_some()).await;
     stage.send(run(0, Change::Up(1))).await;
     stage.send(run(0, Change::Up(1))).await;
-    let done = stage.until("done", |c| succeeded(c, OperationKind::UP) == 1).await;
+    let done = stage.until("done", |c| succeeded(c, Kind::Up) == 1).await;
     let refused = count(&done, |event| matches!(event, EventKind::OperationRefused { .. }));
-    assert_eq!((refused, started(&done, OperationKind::UP)), (1, 1), "{:?}", done.events);
+    assert_eq!((refused, started(&done, Kind::Up)), (1, 1), "{:?}", done.events);
     sleep(Duration::from_secs(30)).await;
     assert_eq!(stage.droplets().len(), 2);
     assert_eq!(stage.locks(), Vec::<String>::new());
@@ -73,7 +73,7 @@ async fn the_confirmed_clone_is_removed_although_a_newer_one_exists() {
     assert_eq!(droplets.len(), 3);
     let older = droplets[1];
     stage.send(run(0, Change::Down(Selection::Droplets(vec![DropletId(older)])))).await;
-    stage.until("removed", |c| succeeded(c, OperationKind::DOWN) == 1).await;
+    stage.until("removed", |c| succeeded(c, Kind::Down) == 1).await;
     assert_eq!(stage.droplets(), [droplets[0], droplets[2]]);
 }
 
@@ -94,8 +94,8 @@ async fn a_command_finishes_an_unfinished_operation_first() {
     sleep(Duration::from_secs(20)).await;
     assert_eq!(next.changes().len(), before, "without autoscaling nothing changes");
     next.send(run(0, Change::Up(1))).await;
-    let done = next.until("added", |c| succeeded(c, OperationKind::UP) == 1).await;
-    assert_eq!(succeeded(&done, OperationKind::RECOVER), 1, "{:?}", done.events);
+    let done = next.until("added", |c| succeeded(c, Kind::Up) == 1).await;
+    assert_eq!(succeeded(&done, Kind::Recover), 1, "{:?}", done.events);
     assert_eq!(next.droplets().len(), 3);
 }
 
@@ -108,7 +108,7 @@ async fn a_command_runs_although_another_controller_finishes_the_unfinished_oper
     drop(other.state.wait_for(|state| is_recovered(&state.clusters[0])).await.unwrap());
     other.stop(Duration::from_millis(800)).await;
     next.send(run(0, Change::Up(1))).await;
-    next.until("added", |c| succeeded(c, OperationKind::UP) == 1).await;
+    next.until("added", |c| succeeded(c, Kind::Up) == 1).await;
     assert_eq!(next.droplets().len(), 3);
 }
 
@@ -135,8 +135,7 @@ async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
             "POST" => matches!(event, EventKind::OperationCrashed(_)),
             _ => matches!(event, EventKind::TaskCrashed(_)),
         };
-        let is_dropped =
-            |event: &EventKind| *event == EventKind::OperationDropped(OperationKind::UP);
+        let is_dropped = |event: &EventKind| *event == EventKind::OperationDropped(Kind::Up);
         next.until("reported", |c| count(c, is_crash) == 1 && count(c, is_dropped) == 1).await;
     }
 }
@@ -153,7 +152,7 @@ async fn a_requested_clone_serves_after_a_long_creation_without_autoscaling() {
             c.operation.iter().any(|operation| operation.left_to_cloud().next().is_some())
         })
         .await;
-    stage.until("serving", |c| succeeded(c, OperationKind::RECOVER) == 1).await;
+    stage.until("serving", |c| succeeded(c, Kind::Recover) == 1).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,7 +211,7 @@ async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops
     handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
     handle.state.wait_for(|state| state.clusters[0].is_operating()).await.unwrap();
     handle.stop(Duration::from_secs(5)).await;
-    let is_dropped = |event: &EventKind| matches!(event, EventKind::OperationDropped(kind) if kind.key == "reboot");
+    let is_dropped = |event: &EventKind| matches!(event, EventKind::OperationDropped(kind) if kind.key() == "reboot");
     assert_eq!(count_in(&handle.state.borrow().clusters[0], is_dropped), 1);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, TemporaryLimits};
 use dropscale::io::hook::Processes;
-use dropscale::scaling::{Change, Operation, OperationKind, Resize, Selection};
+use dropscale::scaling::{Change, Kind, Operation, Resize, Selection};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
 use dropscale::worker::ClusterState;
 use dropscale::worker::{Command, ConfirmedReplacement, EventKind, Handle, Setup, start};
@@ -81,7 +81,7 @@ async fn more_clones_join_the_running_operation_up_to_the_maximum() {
     here.resize(8, Change::Up(3)).await;
     sleep(UNTIL_QUIET).await;
     assert_eq!(serving(&here.state()), MAX);
-    assert_eq!(started(&here.state(), OperationKind::UP), 1);
+    assert_eq!(started(&here.state(), Kind::Up), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +125,7 @@ async fn a_removal_waits_for_any_machine_and_deletes_only_what_it_named() {
 
         sleep(UNTIL_QUIET).await;
         assert_eq!(droplets(&world), [before[0], before[2]], "{:#?}", here.state().events);
-        assert_eq!(started(&here.state(), OperationKind::RECOVER), 0);
+        assert_eq!(started(&here.state(), Kind::Recover), 0);
     }
 }
 
@@ -241,7 +241,7 @@ async fn an_addition_waits_for_the_running_step_of_a_replacement() {
 
     machine.resize(5, Change::Up(1)).await;
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(started(&machine.state(), OperationKind::UP), 2);
+    assert_eq!(started(&machine.state(), Kind::Up), 2);
     sleep(UNTIL_QUIET * 2).await;
     assert_eq!((droplets(&world).len(), droplets(&world).contains(&droplet.0)), (4, false));
 }

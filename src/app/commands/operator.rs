@@ -101,7 +101,7 @@ impl<'a> Operator<'a> {
 
         // Such a clone fails its check. The operation itself is done, so that no backoff delays
         // autoscaling in an overload, but a script must not count on the clone.
-        if self.has_kept_clone && is_done(&state) && state.kind.id() == Kind::Up {
+        if self.has_kept_clone && is_done(&state) && state.kind == Kind::Up {
             self.console.board(|board| board.end_step(StepEnd::Incomplete));
             state.outcome = Some(Outcome::Failed(outcome(&state).to_owned()));
         }
@@ -179,7 +179,7 @@ impl<'a> Operator<'a> {
 
         // The requested operation is the last one, unless the driver only got as far as a recovery.
         match operations.pop() {
-            Some(state) if !state.kind.id().is_recovery() => Ok(state),
+            Some(state) if !state.kind.is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
                 let why = outcome(&recovery);
                 let text = format!(
@@ -356,7 +356,7 @@ impl<'a> Operator<'a> {
                 print(state);
             }
 
-            if state.kind.id() == Kind::Up
+            if state.kind == Kind::Up
                 && let Some(clone) = first_created_clone(state)
             {
                 created.send_if_modified(|created| {

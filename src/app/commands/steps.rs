@@ -25,7 +25,7 @@ pub fn begin(plan: &Plan, observation: &Observation, spec: &ClusterSpec, console
 
     console.board(|board| {
         let expected = expected_duration(plan, observation, spec);
-        board.begin(label(plan.change.kind().id()), short_list(&names, |name| *name), expected);
+        board.begin(label(plan.change.kind()), short_list(&names, |name| *name), expected);
         if let Some(step) = board.running()
             && names.len() > 1
         {
@@ -43,7 +43,7 @@ pub fn expected_duration(
     let kind = plan.change.kind();
     let once = kind.expected_duration(&spec.timing);
     let rounds = u32::try_from(plan.droplet_count().div_ceil(MAX_NEW_DROPLETS)).ok()?;
-    let total = match kind.id() {
+    let total = match kind {
         Kind::Up => (once + observation.preparation_time()) * rounds,
         Kind::Reboot | Kind::PowerCycle => once * u32::try_from(plan.droplet_count()).ok()?,
         kind if kind.is_scale_down() && !spec.has_load_balancer() => return None,
@@ -128,13 +128,13 @@ impl Shown {
         let names = state.names();
         step.droplets.extend(names.iter().map(|name| (*name).to_owned()));
         // The plan is made again under the lock, where other names may be free.
-        if state.kind.id() == Kind::Up && !names.is_empty() {
+        if state.kind == Kind::Up && !names.is_empty() {
             step.text = short_list(&names, |name| *name);
         }
 
         if let Some((count, _)) = &mut step.count
-            && !state.kind.id().is_recovery()
-            && !state.kind.id().is_of_release()
+            && !state.kind.is_recovery()
+            && !state.kind.is_of_release()
         {
             let done = state.clones.iter().filter(|clone| is_complete(state, clone));
             self.done.extend(done.filter_map(|clone| clone.name.clone()));
@@ -211,7 +211,7 @@ fn is_complete(state: &OperationState, clone: &CloneProgress) -> bool {
 /// Returns true for a recovery of other droplets than those of the running step.
 fn is_unrelated_recovery(board: &mut Board, state: &OperationState) -> bool {
     let Some(step) = board.running() else { return false };
-    if !state.kind.id().is_recovery() || step.label == REPAIR {
+    if !state.kind.is_recovery() || step.label == REPAIR {
         return false;
     }
     let names = state.names();
@@ -236,9 +236,9 @@ fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseSt
 /// Returns true for phases not worth printing: the lock, cleanup, and the tag writes of a release
 /// or a rolling command.
 fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -> bool {
-    let is_step = matches!(state.kind.id(), Kind::Replace | Kind::RollBack | Kind::Roll);
+    let is_step = matches!(state.kind, Kind::Replace | Kind::RollBack | Kind::Roll);
     matches!(phase, Phase::Lock | Phase::Cleanup)
-        || state.kind.id() == Kind::Deploy
+        || state.kind == Kind::Deploy
         || (is_step && clone.name.is_none())
 }
 

@@ -42,10 +42,10 @@ impl AutoResult {
             Self::Planned(plan) => {
                 let mut planned = json::planned(plan);
                 planned["plan"]["text"] = plan.text.to_string().into();
-                (plan.change.kind().direction, planned)
+                (plan.change.kind().direction(), planned)
             }
             Self::Refused(refusal) => (action, json::refused(&refusal.to_string())),
-            Self::Operation(operation) => (operation.kind.direction, json::operation(operation)),
+            Self::Operation(operation) => (operation.kind.direction(), json::operation(operation)),
         };
         if direction != ScalingAction::NoChange {
             return json::auto(status, direction, result);

@@ -11,8 +11,7 @@ use ratatui::buffer::Cell;
 
 use super::unfinished::{not_sent, unfinished};
 use crate::control::scaling::{
-    Change, CloneProgress, Kind, Operation, OperationKind, OperationState, Outcome, PlanOptions,
-    Selection,
+    Change, CloneProgress, Kind, Operation, OperationState, Outcome, PlanOptions, Selection,
 };
 use crate::control::worker::{
     AppState, Command, ConfirmedReplacement, EventKind, WaitingChange, Workload,
@@ -24,20 +23,20 @@ use crate::tui::App;
 use crate::tui::fixtures::{self, BASE, Fixture};
 
 /// Each kind, with the numbers of droplets that it can work on.
-const KINDS: [(&OperationKind, &[u64]); 13] = [
-    (OperationKind::UP, &[1, 3]),
-    (OperationKind::DOWN, &[1, 3]),
-    (OperationKind::REMOVE_IDLE, &[1, 3]),
-    (OperationKind::RECOVER, &[1, 3]),
-    (OperationKind::DETACH, &[1]),
-    (OperationKind::ATTACH, &[1, 3]),
-    (OperationKind::POWER_ON, &[1]),
-    (OperationKind::REBOOT, &[1]),
-    (OperationKind::POWER_CYCLE, &[1]),
-    (OperationKind::DEPLOY, &[0]),
-    (OperationKind::REPLACE, &[1, 3]),
-    (OperationKind::ROLL, &[1, 3]),
-    (OperationKind::LIMIT, &[0]),
+const KINDS: [(Kind, &[u64]); 13] = [
+    (Kind::Up, &[1, 3]),
+    (Kind::Down, &[1, 3]),
+    (Kind::RemoveIdle, &[1, 3]),
+    (Kind::Recover, &[1, 3]),
+    (Kind::Detach, &[1]),
+    (Kind::Attach, &[1, 3]),
+    (Kind::PowerOn, &[1]),
+    (Kind::Reboot, &[1]),
+    (Kind::PowerCycle, &[1]),
+    (Kind::Deploy, &[0]),
+    (Kind::Replace, &[1, 3]),
+    (Kind::Roll, &[1, 3]),
+    (Kind::Limit, &[0]),
 ];
 
 fn clone(number: u64) -> DropletId {
@@ -45,7 +44,7 @@ fn clone(number: u64) -> DropletId {
 }
 
 /// Returns a cluster in which an operation has just started on web002 and the following clones.
-fn during(kind: &'static OperationKind, count: u64) -> AppState {
+fn during(kind: Kind, count: u64) -> AppState {
     let progress = |number| CloneProgress {
         droplet: Some(clone(number)),
         name: Some(format!("web{number:03}")),
@@ -94,7 +93,7 @@ fn paragraph(rows: &[String], start: &str) -> String {
     lines.join(" ")
 }
 
-fn sentences_of_kind(kind: &'static OperationKind) -> Vec<String> {
+fn sentences_of_kind(kind: Kind) -> Vec<String> {
     let droplet = None;
     let ended = |outcome| EventKind::OperationEnded { kind, droplet, outcome };
     let events = [
@@ -105,14 +104,14 @@ fn sentences_of_kind(kind: &'static OperationKind) -> Vec<String> {
         EventKind::OperationDropped(kind),
     ];
 
-    let mut lines = vec![format!("dialog    {}? [{}]", kind.title, kind.button)];
+    let mut lines = vec![format!("dialog    {}? [{}]", kind.words().title, kind.words().button)];
     lines.extend(events.iter().map(|event| format!("event     {}", event.text())));
     lines.push(format!("history   {} before it started", kind.describe_fate("cancelled")));
     lines.push(format!("incident  Before that, {}.", kind.describe_failure()));
     lines
 }
 
-fn sentences_of_operation(kind: &'static OperationKind, count: u64) -> Vec<String> {
+fn sentences_of_operation(kind: Kind, count: u64) -> Vec<String> {
     let state = during(kind, count);
     let headline = screen(&state, "")[2].trim().split("  ").next().unwrap().to_owned();
     let quit = paragraph(&screen(&state, "q"), "dropscale is still");
@@ -166,10 +165,9 @@ fn sentences_of_waiting_changes() -> Vec<String> {
 fn the_sentences_about_operations_read_as_before() {
     let mut text = String::new();
     for (kind, counts) in KINDS {
-        let mut lines =
-            if kind.id() == Kind::RemoveIdle { Vec::new() } else { sentences_of_kind(kind) };
+        let mut lines = if kind == Kind::RemoveIdle { Vec::new() } else { sentences_of_kind(kind) };
         lines.extend(counts.iter().flat_map(|count| sentences_of_operation(kind, *count)));
-        writeln!(text, "# {}\n\n{}\n", kind.activity, lines.join("\n")).unwrap();
+        writeln!(text, "# {}\n\n{}\n", kind.words().activity, lines.join("\n")).unwrap();
     }
     writeln!(text, "# Changes that wait\n\n{}", sentences_of_waiting_changes().join("\n")).unwrap();
 
@@ -182,7 +180,7 @@ fn the_sentences_about_operations_read_as_before() {
 
 #[test]
 fn quitting_during_a_health_check_leaves_nothing_unfinished() {
-    let mut state = during(OperationKind::ATTACH, 1);
+    let mut state = during(Kind::Attach, 1);
     let cluster = &mut state.clusters[0];
     cluster.workload = Workload::with_check(cluster.operation.clone().unwrap());
     assert_eq!(

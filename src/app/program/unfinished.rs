@@ -42,7 +42,7 @@ fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
     let mut lines = Vec::new();
     for clone in &operation.clones {
         let was_returning = clone.phases.iter().any(|state| state.phase == Phase::Attach);
-        if operation.kind.id() == Kind::Down
+        if operation.kind == Kind::Down
             && was_returning
             && let Some(name) = &clone.name
             && let Some(id) = clone.droplet
@@ -90,10 +90,12 @@ fn advise(cluster: &ClusterState, state: &AppState) -> String {
 /// Describes a change that has not reached the control loop.
 pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
     let (cluster, change) = match command {
-        Command::Run { cluster, operation } => (cluster, operation.kind().name),
-        Command::Resize { cluster, resize: Some(resize) } => (cluster, resize.change.kind().name),
+        Command::Run { cluster, operation } => (cluster, operation.kind().words().name),
+        Command::Resize { cluster, resize: Some(resize) } => {
+            (cluster, resize.change.kind().words().name)
+        }
         Command::Replace { cluster, confirmed } => {
-            (cluster, WaitingChange::Replacement(*confirmed).kind().name)
+            (cluster, WaitingChange::Replacement(*confirmed).kind().words().name)
         }
         Command::PutBack { cluster, .. } => (cluster, "putting a clone back"),
         Command::Auto { cluster, on: true } => (cluster, "autoscaling"),
@@ -125,11 +127,17 @@ fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<String
 
         let cluster = &after.spec.name;
         match &event.kind {
-            EventKind::OperationDropped(kind) => lines.push(not_started(kind.name, cluster)),
+            EventKind::OperationDropped(kind) => {
+                lines.push(not_started(kind.words().name, cluster))
+            }
             EventKind::OperationEnded { kind, outcome, .. }
-                if kind.id().needs_no_lock() && !outcome.is_done() =>
+                if kind.needs_no_lock() && !outcome.is_done() =>
             {
-                lines.push(format!("{} failed in {cluster}: {}", kind.name, outcome.text()));
+                lines.push(format!(
+                    "{} failed in {cluster}: {}",
+                    kind.words().name,
+                    outcome.text()
+                ));
             }
             _ => {}
         }
@@ -142,7 +150,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::control::scaling::OperationKind;
+    use crate::control::scaling::Kind;
     use crate::control::worker::Event;
     use crate::tui::fixtures::{Fixture, now};
 
@@ -161,7 +169,7 @@ mod tests {
             unfinished(&fixture().demo().build(), &after)[0].contains("The demo's cloud is gone")
         );
         let mut stopped = fixture().build();
-        let kind = EventKind::OperationDropped(OperationKind::REBOOT);
+        let kind = EventKind::OperationDropped(Kind::Reboot);
         Arc::make_mut(&mut stopped.clusters[0].events).push(Event {
             id: u64::MAX,
             at: now(),

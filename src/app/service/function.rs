@@ -258,9 +258,7 @@ fn is_end_of(wanted: Kind, event: &Event) -> bool {
     match &event.kind {
         EventKind::OperationEnded { kind, .. }
         | EventKind::OperationRefused { kind, .. }
-        | EventKind::OperationDropped(kind) => {
-            kind.id().whole() == wanted && !kind.id().is_recovery()
-        }
+        | EventKind::OperationDropped(kind) => kind.whole() == wanted && !kind.is_recovery(),
         EventKind::OperationCrashed(_) => true,
         _ => false,
     }

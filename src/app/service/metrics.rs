@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::clusters::Running;
-use crate::control::scaling::OperationKind;
+use crate::control::scaling::Kind;
 use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Metric, Observation};
@@ -160,6 +160,20 @@ const CAPACITY: Family<CapacityEstimate> = family(
     |capacity| known(capacity.credible_total()),
 );
 
+/// The operations that have a counter.
+const COUNTED_KINDS: [Kind; 10] = [
+    Kind::Up,
+    Kind::Down,
+    Kind::Recover,
+    Kind::Detach,
+    Kind::Attach,
+    Kind::PowerOn,
+    Kind::Deploy,
+    Kind::Replace,
+    Kind::Limit,
+    Kind::Roll,
+];
+
 /// A cluster whose last data is recent.
 struct CurrentCluster<'a> {
     state: &'a ClusterState,
@@ -168,10 +182,11 @@ struct CurrentCluster<'a> {
 
 fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
     let mut samples = Vec::new();
-    for kind in OperationKind::ALL {
+    for kind in COUNTED_KINDS {
         for (is_success, result) in [(true, "success"), (false, "failure")] {
-            let count = cluster.operation_counts.get(&(kind.key, is_success)).copied().unwrap_or(0);
-            let labels = vec![("kind", kind.key.to_owned()), ("result", result.to_owned())];
+            let count =
+                cluster.operation_counts.get(&(kind.key(), is_success)).copied().unwrap_or(0);
+            let labels = vec![("kind", kind.key().to_owned()), ("result", result.to_owned())];
             samples.push(LabelledValue { labels, value: count as f64 });
         }
     }

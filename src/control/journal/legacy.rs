@@ -29,7 +29,7 @@ pub(super) fn clones(records: &[Record]) -> BTreeSet<DropletId> {
 }
 
 fn is_legacy_addition(record: &Record) -> bool {
-    let is_addition = record.operation_kind() == Kind::Up && record.operation.is_some();
+    let is_addition = record.operation_kind() == Some(Kind::Up) && record.operation.is_some();
     is_addition && record.phase.as_deref().is_some_and(|phase| LEGACY_PHASES.contains(&phase))
 }
 

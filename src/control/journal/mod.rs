@@ -27,7 +27,7 @@ use steps::Steps;
 pub use writer::JournalWriter;
 
 use crate::control::scaling::{
-    Operation, OperationKind, OperationState, Origin, Outcome, OutputRecorder, Reporter,
+    Kind, Operation, OperationState, Origin, Outcome, OutputRecorder, Reporter,
 };
 use crate::io::cloud::{RecentRequests, ServerClock};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
@@ -93,7 +93,7 @@ impl Journal {
     /// Its record looks like an operation without steps.
     pub(crate) fn record_end(
         &self,
-        kind: &OperationKind,
+        kind: Kind,
         droplet: Option<&Droplet>,
         nonce: &Nonce,
         outcome: &Outcome,
@@ -102,7 +102,7 @@ impl Journal {
         let record = Record {
             account: self.account.clone(),
             operation: Some(nonce.to_string()),
-            kind: Some(kind.key.to_owned()),
+            kind: Some(kind.key().to_owned()),
             reason: Some("requested by hand".to_owned()),
             droplet: droplet.map(|droplet| droplet.id.0),
             droplet_name: droplet.map(|droplet| droplet.name.clone()),

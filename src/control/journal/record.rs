@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Author;
-use crate::control::scaling::{CloneProgress, Kind, OperationKind, OperationState, Outcome};
+use crate::control::scaling::{CloneProgress, Kind, OperationState, Outcome};
 use crate::io::cloud::SentRequest;
 use crate::model::policy::{Decision, Explanation};
 
@@ -111,10 +111,10 @@ impl Record {
         cluster: &str,
         decision: &Decision,
         why: Explanation,
-        kind: &OperationKind,
+        kind: Kind,
     ) -> Self {
         Self {
-            kind: Some(kind.key.to_owned()),
+            kind: Some(kind.key().to_owned()),
             text: Some(decision.sentence(&why)),
             reason: Some(why.cause),
             decision: serde_json::to_value(decision).ok(),
@@ -151,8 +151,8 @@ impl Record {
         Self { outcome: Some(word.to_owned()), text: Some(outcome.text().to_owned()), ..self }
     }
 
-    pub(crate) fn operation_kind(&self) -> Kind {
-        self.kind.as_deref().map_or(Kind::Unknown, Kind::from_key)
+    pub(crate) fn operation_kind(&self) -> Option<Kind> {
+        Kind::from_key(self.kind.as_deref()?)
     }
 }
 

@@ -108,7 +108,7 @@ impl Recorded {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::scaling::{OperationKind, Outcome, Phase, PhaseState};
+    use crate::control::scaling::{Kind, Outcome, Phase, PhaseState};
     use crate::model::cluster::{DropletId, Nonce};
 
     fn at(second: i64) -> Timestamp {
@@ -129,7 +129,7 @@ mod tests {
         let mut steps = Steps::default();
         let mut state = OperationState {
             nonce: Nonce::new(7),
-            kind: OperationKind::UP,
+            kind: Kind::Up,
             reason: "by hand".to_owned(),
             started_at: at(0),
             clones: vec![CloneProgress {
@@ -185,7 +185,7 @@ mod tests {
         };
         let state = OperationState {
             nonce: Nonce::new(7),
-            kind: OperationKind::UP,
+            kind: Kind::Up,
             reason: "by hand".to_owned(),
             started_at: at(0),
             clones: vec![clone("web001"), clone("web002")],

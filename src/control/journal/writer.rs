@@ -116,7 +116,7 @@ mod tests {
 
     use super::*;
     use crate::control::journal::RecordKind;
-    use crate::control::scaling::OperationKind;
+    use crate::control::scaling::Kind;
     use crate::model::policy::{Decision, Reason, ScalingAction};
 
     fn record(serving: usize) -> Record {
@@ -133,7 +133,7 @@ mod tests {
             count: 1,
             serving,
         };
-        Record::from_decision("web", &decision, decision.explain(None), OperationKind::UP)
+        Record::from_decision("web", &decision, decision.explain(None), Kind::Up)
     }
 
     /// `flush` gives up sooner than a busy machine may need.

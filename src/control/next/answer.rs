@@ -109,7 +109,7 @@ impl Next {
     /// release say the same.
     pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
         match self {
-            Self::Do(next) if next.operation.kind().id().is_recovery() => {
+            Self::Do(next) if next.operation.kind().is_recovery() => {
                 Some(format!("Next: {}", self.describe(situation)))
             }
             Self::Wait(Delay::HealthChecks(_) | Delay::Person(_))
@@ -128,7 +128,9 @@ impl Next {
             Self::Do(NextOperation { step: Some(step), .. }) => {
                 NextStep::Do(step.clone()).describe(observation, spec)
             }
-            Self::Do(NextOperation { operation, .. }) => operation.kind().activity.to_owned(),
+            Self::Do(NextOperation { operation, .. }) => {
+                operation.kind().words().activity.to_owned()
+            }
 
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
                 format!("Waiting: {refusal}")
@@ -165,7 +167,11 @@ impl Next {
                 format!("The release is blocked: {blockage}")
             }
             Self::Blocked(BlockReason::Refused(Some(operation), refusal)) => {
-                format!("{} is refused: {}", operation.kind().name, refusal.explain(observation))
+                format!(
+                    "{} is refused: {}",
+                    operation.kind().words().name,
+                    refusal.explain(observation)
+                )
             }
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
                 format!("Blocked: {}", refusal.explain(observation))

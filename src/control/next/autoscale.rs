@@ -27,7 +27,7 @@ pub(super) fn next(
         {
             own.clone_from(why);
         }
-        let is_removal = operation.kind().direction == ScalingAction::Down;
+        let is_removal = operation.kind().direction() == ScalingAction::Down;
         if is_removal && let Some(wait) = situation.wait_for_checks() {
             return wait;
         }

@@ -139,7 +139,7 @@ impl Goal {
             Self::Request(requested) => operation == requested || !may_follow(requested, state),
             Self::Finish(_) => !is_done && !is_refused,
             Self::Arrival(_) | Self::Resume(_) => finish::has_failed_at_start(state),
-            Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
+            Self::Roll(_) if is_done => !operation.kind().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
             Self::Repair

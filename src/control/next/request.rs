@@ -32,8 +32,8 @@ fn is_rolling_step(operation: &Operation) -> bool {
 
 pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
-    let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
-        || operation.kind().id().is_of_pause();
+    let is_way_out = matches!(operation.kind().whole(), Kind::Limit | Kind::Deploy)
+        || operation.kind().is_of_pause();
     let goes_beside = situation.observation.is_only_stuck() && !is_rolling_step(operation);
     if goes_beside
         && attempts.operations.is_empty()
@@ -49,7 +49,7 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
         && !replaces_recovery
         && !is_way_out
         && !goes_beside
-        && !operation.kind().id().is_recovery();
+        && !operation.kind().is_recovery();
     if recovers_first && let Some(recovery) = recover_first(situation.observation) {
         return recovery;
     }

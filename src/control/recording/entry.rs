@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::symptom::{Sighting, Symptom};
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{EventKind, Topic, Witness};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
@@ -232,8 +232,7 @@ impl RecordedEvent {
 
     /// Returns the event as the process that recorded it has shown it, as far as that is known.
     pub(crate) fn restore(&self) -> EventKind {
-        let find =
-            |(key, text): &(String, String)| Some((OperationKind::find_any(key)?, text.clone()));
+        let find = |(key, text): &(String, String)| Some((Kind::from_key(key)?, text.clone()));
         let droplet = self.droplet.map(DropletId);
         if let Some((kind, reason)) = self.operation.as_ref().and_then(find) {
             return EventKind::OperationStarted { kind, droplet, reason };
@@ -244,9 +243,7 @@ impl RecordedEvent {
 
         // The recording only keeps the level of an outcome.
         let (kind, outcome) = match self.level {
-            Level::Info if kind.id().is_scale_down() => {
-                (OperationKind::START_DRAINING, Outcome::Done(text))
-            }
+            Level::Info if kind.is_scale_down() => (Kind::StartDraining, Outcome::Done(text)),
             Level::Done => (kind, Outcome::Done(text)),
             Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
             Level::Error => (kind, Outcome::Failed(text)),

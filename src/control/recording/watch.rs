@@ -262,13 +262,13 @@ impl StateRecorder {
             recorded.topic = cluster.topic(event);
             match &event.kind {
                 EventKind::OperationStarted { kind, reason, .. } => {
-                    recorded.operation = Some((kind.key.to_owned(), reason.clone()));
+                    recorded.operation = Some((kind.key().to_owned(), reason.clone()));
                 }
                 // Releases and pauses have no event for their start.
                 EventKind::OperationEnded { kind, outcome, .. }
-                    if !kind.id().is_of_release() && !kind.id().is_of_pause() =>
+                    if !kind.is_of_release() && !kind.is_of_pause() =>
                 {
-                    recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
+                    recorded.ended = Some((kind.key().to_owned(), outcome.text().to_owned()));
                 }
                 // Switching autoscaling on or off concerns this process, not the cluster.
                 EventKind::Autoscaling { .. } | EventKind::AutoscalingRefused(_) => continue,
@@ -306,7 +306,7 @@ fn is_being_removed(member: &Member, cluster: &ClusterState) -> bool {
     }
     // A removal can fit between two refreshes.
     let Some(operation) = &cluster.operation else { return false };
-    operation.kind.id().is_scale_down()
+    operation.kind.is_scale_down()
         && operation.outcome.as_ref().is_none_or(Outcome::is_done)
         && operation.droplets().any(|id| id == member.droplet.id)
 }

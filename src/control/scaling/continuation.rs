@@ -10,12 +10,12 @@ use crate::model::cluster::{Arrival, DropletId, Observation};
 impl OperationState {
     /// Returns the new clones whose addition a later operation has to finish.
     pub(crate) fn on_their_way(&self) -> Vec<DropletId> {
-        let clones = self.clones.iter().filter(|it| self.kind.is_scaling && it.is_on_its_way());
+        let clones = self.clones.iter().filter(|it| self.kind.is_scaling() && it.is_on_its_way());
         clones.filter_map(|clone| clone.droplet).collect()
     }
 
     pub(crate) fn has_unconfirmed(&self) -> bool {
-        self.kind.is_scaling && self.clones.iter().any(CloneProgress::is_left_to_balancer)
+        self.kind.is_scaling() && self.clones.iter().any(CloneProgress::is_left_to_balancer)
     }
 
     /// Adds the phases and the result of a later operation that has continued this one.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Change, Deployment, OperationKind, Resize};
+use super::{Change, Deployment, Kind, Resize};
 use crate::model::cluster::SnapshotProof;
 use crate::model::policy::{Decision, Explanation};
 
@@ -76,7 +76,7 @@ impl Operation {
         matches!(self.origin, Origin::Autoscaling { .. } | Origin::Continuation)
     }
 
-    pub fn kind(&self) -> &'static OperationKind {
+    pub fn kind(&self) -> Kind {
         self.change.kind()
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{Kind, OperationKind};
+use super::Kind;
 use crate::model::cluster::{DropletId, Nonce, Timing};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -207,7 +207,7 @@ impl CloneProgress {
 pub struct OperationState {
     /// The random ID of the operation.
     pub nonce: Nonce,
-    pub kind: &'static OperationKind,
+    pub kind: Kind,
     /// Why the operation was started, in words for people.
     pub reason: String,
     pub started_at: Timestamp,
@@ -229,11 +229,11 @@ impl OperationState {
     /// Describes a phase in a few words. Some phases mean something else outside of scaling.
     pub(crate) fn describe(&self, phase: Phase) -> &'static str {
         match phase {
-            Phase::Mark if self.kind.id() == Kind::Detach => "marking as detached",
-            Phase::Mark if self.kind.id() == Kind::Deploy || self.names().is_empty() => {
+            Phase::Mark if self.kind == Kind::Detach => "marking as detached",
+            Phase::Mark if self.kind == Kind::Deploy || self.names().is_empty() => {
                 "recording the release"
             }
-            Phase::Cleanup if self.kind.id() == Kind::Limit => "writing the limits",
+            Phase::Cleanup if self.kind.whole() == Kind::Limit => "writing the limits",
             phase => phase.describe(),
         }
     }
@@ -256,7 +256,7 @@ impl OperationState {
     pub fn left_to_cloud(&self) -> impl Iterator<Item = DropletId> {
         self.clones
             .iter()
-            .filter(|clone| self.kind.is_scaling && clone.is_left_to_cloud())
+            .filter(|clone| self.kind.is_scaling() && clone.is_left_to_cloud())
             .filter_map(|clone| clone.droplet)
     }
 
@@ -265,7 +265,7 @@ impl OperationState {
     pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
         self.clones
             .iter()
-            .filter(|clone| self.kind.id().is_scale_down() && clone.is_done_after(Phase::Mark))
+            .filter(|clone| self.kind.is_scale_down() && clone.is_done_after(Phase::Mark))
             .filter_map(|clone| clone.droplet)
     }
 

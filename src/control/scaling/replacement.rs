@@ -3,7 +3,7 @@
 
 use super::operations::first_tags;
 use super::plan_text::{Outline, describe_price_change};
-use super::{Change, OperationKind, Plan, PlanOptions, PlannedDroplets, Selection};
+use super::{Change, Kind, Plan, PlanOptions, PlannedDroplets, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
@@ -224,10 +224,10 @@ impl ReplacementPlan {
     }
 
     fn describe_time(&self, observation: &Observation, spec: &ClusterSpec) -> String {
-        let mut usual = OperationKind::DOWN.expected_duration(&spec.timing);
+        let mut usual = Kind::Down.expected_duration(&spec.timing);
         let mut hooks = Vec::new();
         if self.addition.is_some() {
-            usual += OperationKind::UP.expected_duration(&spec.timing);
+            usual += Kind::Up.expected_duration(&spec.timing);
             if observation.preparation_tag(spec).is_some() {
                 hooks.push(", plus `clone.prepare`");
             }

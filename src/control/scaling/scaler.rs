@@ -202,7 +202,7 @@ impl Scaler {
 
 /// Stores the backoff and lets the load balancer catch up, as the next lock holder relies on both.
 async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
-    if run.operation.kind().is_scaling {
+    if run.operation.kind().is_scaling() {
         Box::pin(backoff::update(run, results)).await;
     }
     if run.base().is_some() && !run.preemption.has_given_up_lock() {
@@ -215,7 +215,7 @@ fn interrupted(run: &Run) -> OperationError {
     if let Some(message) = lock(&run.interruption).take() {
         return OperationError::failed(FailureClass::Health, message);
     }
-    let advice = if run.operation.kind().is_scaling {
+    let advice = if run.operation.kind().is_scaling() {
         HOW_TO_FINISH
     } else if run.preemption.has_given_up_lock() {
         HOW_TO_CHECK

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{CloneProgress, Kind, OperationKind, OperationState, Outcome, Phase, PhaseState};
+use super::{CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState};
 use crate::model::cluster::{DropletStatus, Lock, Member, Stage, Timing};
 use crate::model::policy::ScalingAction;
 
@@ -25,11 +25,11 @@ pub(crate) enum StepState {
     Failed,
 }
 
-impl OperationKind {
+impl Kind {
     /// Returns the usual duration of the operation, or zero if it has no fixed phases.
-    pub(crate) fn expected_duration(&self, timing: &Timing) -> Duration {
-        let phases: Duration = self.phases.iter().map(|phase| phase.expected(timing)).sum();
-        if matches!(self.id(), Kind::Attach | Kind::PowerOn) {
+    pub(crate) fn expected_duration(self, timing: &Timing) -> Duration {
+        let phases: Duration = self.phases().iter().map(|phase| phase.expected(timing)).sum();
+        if matches!(self, Kind::Attach | Kind::PowerOn) {
             // The first new result of the health check comes after half a step on average.
             return phases + timing.metrics_step / 2;
         }
@@ -37,14 +37,14 @@ impl OperationKind {
     }
 
     /// Returns how long the phases before this one usually take.
-    pub(crate) fn expected_before(&self, end: Phase, timing: &Timing) -> Duration {
-        let earlier = self.phases.iter().take_while(|phase| **phase != end);
+    pub(crate) fn expected_before(self, end: Phase, timing: &Timing) -> Duration {
+        let earlier = self.phases().iter().take_while(|phase| **phase != end);
         earlier.map(|phase| phase.expected(timing)).sum()
     }
 
     /// Returns how long the operation usually holds the lock.
-    pub(crate) fn expected_lock(&self, timing: &Timing) -> Duration {
-        match self.id() {
+    pub(crate) fn expected_lock(self, timing: &Timing) -> Duration {
+        match self {
             Kind::Attach => self.expected_before(Phase::Health, timing),
             Kind::PowerOn => self.expected_before(Phase::Boot, timing),
             _ => self.expected_duration(timing),
@@ -98,7 +98,7 @@ impl OperationState {
 
     /// Like [`Phase::words`], but the phase that is the purpose of an operation has its verb.
     fn words_of(&self, phase: Phase) -> Option<(&'static str, &'static str)> {
-        match (self.kind.id(), phase) {
+        match (self.kind, phase) {
             (Kind::Attach, Phase::Attach) => Some(("put back", "putting back")),
             (Kind::Detach, Phase::Detach) => Some(("taken out", "taking out")),
             _ => phase.words(),
@@ -111,7 +111,7 @@ impl OperationState {
             |state: &PhaseState| state.phase.words().is_some() && !planned.contains(&state.phase);
         let mut undone_from = clone.phases.iter().position(is_unplanned);
         // After a failed reboot, the droplet joins again as a part of the clean-up.
-        if matches!(self.kind.id(), Kind::Reboot | Kind::PowerCycle) {
+        if matches!(self.kind, Kind::Reboot | Kind::PowerCycle) {
             undone_from = clone.phases.windows(2).position(|pair| {
                 pair[0].phase == Phase::Cleanup && pair[1].phase.words().is_some()
             });
@@ -131,7 +131,7 @@ impl OperationState {
     fn unfinished_phase(&self, clone: &CloneProgress) -> Option<Phase> {
         let has_ended_early = self.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
         let was_interrupted = has_ended_early && clone.outcome.is_none();
-        if was_interrupted || (self.kind.is_scaling && clone.is_on_its_way()) {
+        if was_interrupted || (self.kind.is_scaling() && clone.is_on_its_way()) {
             Some(clone.phases.last()?.phase)
         } else {
             None
@@ -140,16 +140,12 @@ impl OperationState {
 
     /// Returns a clone's expected phases. In a release or recovery, its first phase decides them.
     fn planned_phases(&self, clone: &CloneProgress) -> &'static [Phase] {
-        if !self.kind.phases.is_empty() {
-            return self.kind.phases;
+        if !self.kind.phases().is_empty() {
+            return self.kind.phases();
         }
         let first = clone.phases.iter().find(|state| state.phase.words().is_some());
         let Some(PhaseState { phase, .. }) = first else { return &[] };
-        if OperationKind::UP.phases.contains(phase) {
-            OperationKind::UP.phases
-        } else {
-            OperationKind::DOWN.phases
-        }
+        if Kind::Up.phases().contains(phase) { Kind::Up.phases() } else { Kind::Down.phases() }
     }
 }
 
@@ -181,11 +177,11 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     }
 
     let (kind, affected) = if !added.is_empty() {
-        (OperationKind::UP, added)
+        (Kind::Up, added)
     } else if !removed.is_empty() {
-        (OperationKind::DOWN, removed)
+        (Kind::Down, removed)
     } else {
-        (OperationKind::RECOVER, Vec::new())
+        (Kind::Recover, Vec::new())
     };
     let tags = affected
         .iter()
@@ -202,9 +198,9 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     OperationState { nonce, kind, reason, started_at, clones, outcome: None, ended_at: None }
 }
 
-fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {
+fn clone_progress(kind: Kind, member: &Member, started_at: Timestamp) -> CloneProgress {
     let status = member.droplet.status;
-    let current = if kind.direction == ScalingAction::Down {
+    let current = if kind.direction() == ScalingAction::Down {
         if member.attached {
             Phase::Detach
         } else if status == DropletStatus::Active {
@@ -221,7 +217,7 @@ fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) 
     };
 
     let state = |phase, ended_at| PhaseState { phase, started_at, ended_at, note: None };
-    let completed = kind.phases.iter().take_while(|phase| **phase != current);
+    let completed = kind.phases().iter().take_while(|phase| **phase != current);
     let phases = completed
         .map(|phase| state(*phase, Some(started_at)))
         .chain([state(current, None)])
@@ -239,7 +235,7 @@ mod tests {
     use crate::model::cluster::Nonce;
 
     /// Returns the row of a droplet after an operation. Without an outcome, that was interrupted.
-    fn row(kind: &'static OperationKind, phases: &[Phase], outcome: Option<Outcome>) -> String {
+    fn row(kind: Kind, phases: &[Phase], outcome: Option<Outcome>) -> String {
         let at = Timestamp::UNIX_EPOCH;
         let mut clone = CloneProgress { outcome: outcome.clone(), ..CloneProgress::default() };
         for phase in phases {
@@ -273,7 +269,7 @@ mod tests {
     fn only_a_phase_that_was_completed_has_a_tick() {
         let done = || Some(Outcome::Done(String::new()));
         let failed = || Some(Outcome::Failed(String::new()));
-        let (up, reboot) = (OperationKind::UP, OperationKind::REBOOT);
+        let (up, reboot) = (Kind::Up, Kind::Reboot);
 
         let booting = "✓ created ! booting ○ joined ○ healthy";
         assert_eq!(row(up, &[Create, Boot], None), booting);

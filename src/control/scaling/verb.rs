@@ -70,14 +70,14 @@ impl OperationState {
     /// Says what the operation does, such as `putting web001 back`.
     pub(crate) fn describe_work(&self) -> String {
         let names = self.names();
-        let activity = self.kind.activity.to_lowercase();
+        let activity = self.kind.words().activity.to_lowercase();
         // The start of a release only writes tags to the base droplet.
-        if names.is_empty() || self.kind.id() == Kind::Deploy {
+        if names.is_empty() || self.kind == Kind::Deploy {
             return activity;
         }
 
         let names = short_list(&names, |name| *name);
-        match self.kind.id().verb() {
+        match self.kind.verb() {
             Some(verb) => verb.ongoing(&names),
             None => format!("{activity} on {names}"),
         }

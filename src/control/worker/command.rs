@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::control_loop::start::ClusterSetup;
 use crate::control::scaling::{
-    Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize, Selection,
-    Verb,
+    Change, Deployment, Kind, Operation, Origin, ReplacementPlan, Resize, Selection, Verb,
 };
 use crate::model::cluster::{Droplet, DropletId, Observation, Urgency, short_list};
 use crate::util::amount::plural;
@@ -73,7 +72,7 @@ impl Command {
     /// interrupted while they lock the cluster.
     pub(crate) fn outlasts_stop(&self) -> bool {
         match self {
-            Self::Run { operation, .. } => operation.kind().id().needs_no_lock(),
+            Self::Run { operation, .. } => operation.kind().needs_no_lock(),
             Self::PutBack { .. } => true,
             _ => false,
         }
@@ -148,17 +147,20 @@ impl WaitingChange {
     /// Returns false for a scaling, which the service's URL can ask for and which is then refused while
     /// the cluster is busy. A person's number of droplets waits by the rules of a resize.
     pub fn may_wait(&self) -> bool {
-        let kind = self.operation().map(|operation| operation.kind().id());
-        !matches!(kind, Some(Kind::Up | Kind::Down | Kind::Recover | Kind::Limit))
+        let kind = self.operation().map(Operation::kind);
+        !matches!(
+            kind,
+            Some(Kind::Up | Kind::Down | Kind::Recover | Kind::Limit | Kind::ForgetLimit)
+        )
     }
 
     /// Returns the kind under which a change that does not start is reported and recorded.
-    pub fn kind(&self) -> &'static OperationKind {
+    pub fn kind(&self) -> Kind {
         match self {
-            Self::Operation(it) if it.change.is_rollback() => OperationKind::START_ROLLBACK,
+            Self::Operation(it) if it.change.is_rollback() => Kind::StartRollback,
             Self::Operation(operation) => operation.kind(),
-            Self::Replacement(confirmed) if confirmed.only_deletes => OperationKind::DELETION,
-            Self::Replacement(_) => OperationKind::REPLACEMENT,
+            Self::Replacement(confirmed) if confirmed.only_deletes => Kind::Deletion,
+            Self::Replacement(_) => Kind::Replacement,
         }
     }
 
@@ -195,7 +197,7 @@ impl WaitingChange {
             Change::AttachAll => "the clones".to_owned(),
             other => names(other.droplet().as_slice()),
         };
-        match change.kind().id().verb() {
+        match change.kind().verb() {
             Some(verb) => (verb, object),
             None => (Verb::RUN, "an operation".to_owned()),
         }

@@ -36,7 +36,7 @@ impl App {
             let Some(operation) = cluster.running() else { continue };
             let Some(confirmed) = self.confirmed_resizes.get(&index) else { continue };
             let removal = Change::Down(Selection::Droplets(operation.droplets().collect()));
-            if operation.kind.id() == Kind::Down && confirmed.change == removal {
+            if operation.kind == Kind::Down && confirmed.change == removal {
                 self.confirmed_resizes.remove(&index);
                 self.shared.own_removals.insert(index, operation.nonce.clone());
             }

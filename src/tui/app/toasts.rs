@@ -21,14 +21,14 @@ fn matters(event: &Event, min_level: Level) -> bool {
 /// Returns true if an addition has made way for a person's change. It goes on afterwards.
 fn has_made_way(event: &Event) -> bool {
     let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else { return false };
-    kind.id() == Kind::Preempted && outcome.is_done()
+    *kind == Kind::Preempted && outcome.is_done()
 }
 
 /// Returns an event's text. A finished recovery only shows its result, as its name sounds alarming.
 fn describe(event: &Event) -> String {
     match &event.kind {
         EventKind::OperationEnded { kind, outcome: Outcome::Done(result), .. }
-            if kind.id() == Kind::Recover =>
+            if *kind == Kind::Recover =>
         {
             result.clone()
         }

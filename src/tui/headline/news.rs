@@ -215,7 +215,7 @@ impl News {
         }
 
         let when = clock(ended_at, &context.options.zone);
-        let brief = format!("{} failed at {when}", operation.kind.activity);
+        let brief = format!("{} failed at {when}", operation.kind.words().activity);
         let what = format!("{brief}: {text}");
         Some(Self::plain(Level::Error, Subject::Other, brief, what))
     }
@@ -237,7 +237,7 @@ fn is_being_resumed(problem: &Notice, cluster: &ClusterState) -> bool {
         problem.finding_kind(),
         Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved)
     );
-    is_unfinished && cluster.running().is_some_and(|operation| operation.kind.id() == Kind::Recover)
+    is_unfinished && cluster.running().is_some_and(|operation| operation.kind == Kind::Recover)
 }
 
 fn has_left_stuck_droplet(cluster: &ClusterState) -> bool {

@@ -71,7 +71,7 @@ fn taken_out_at(clone: &Finding, context: &Context) -> Option<Timestamp> {
 
     let is_take_out = |event: &&Event| match &event.kind {
         EventKind::OperationEnded { kind, droplet, outcome: Outcome::Done(_) } => {
-            kind.id() == Kind::Detach && *droplet == clone.droplet
+            *kind == Kind::Detach && *droplet == clone.droplet
         }
         _ => false,
     };

@@ -148,7 +148,7 @@ pub fn is_put_back(task: &Task) -> bool {
 fn is_about_autoscaling(task: &Task) -> bool {
     match task {
         Task::Send(Command::Auto { .. }) => true,
-        Task::Send(Command::Run { operation, .. }) => operation.kind().id().is_of_pause(),
+        Task::Send(Command::Run { operation, .. }) => operation.kind().is_of_pause(),
         _ => false,
     }
 }

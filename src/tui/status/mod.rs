@@ -260,7 +260,7 @@ fn needs_droplets(context: &Context) -> bool {
 
 /// Returns true if nothing will add droplets.
 fn is_stuck(cluster: &ClusterState) -> bool {
-    if cluster.running().is_some_and(|operation| operation.kind.direction == ScalingAction::Up) {
+    if cluster.running().is_some_and(|operation| operation.kind.direction() == ScalingAction::Up) {
         return false;
     }
     let mut refusals = cluster.decision.iter().flat_map(|decision| &decision.blocked_by);
@@ -288,13 +288,13 @@ impl Activity {
     fn of(member: &Member, cluster: &ClusterState) -> Option<Self> {
         let operation = cluster.running()?;
         // The start of a release only writes tags to the base droplet.
-        if operation.kind.id() == Kind::Deploy {
+        if operation.kind == Kind::Deploy {
             return None;
         }
 
         let id = member.droplet.id;
         let clone = operation.clones.iter().find(|clone| clone.droplet == Some(id))?;
-        let is_removed = operation.kind.direction == ScalingAction::Down
+        let is_removed = operation.kind.direction() == ScalingAction::Down
             || clone.phases.iter().any(|step| step.phase == Phase::Delete);
         Some(Self { phase: clone.current()?.phase, is_removed })
     }

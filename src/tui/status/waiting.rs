@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{Change, OperationKind, Phase, Verb};
+use crate::control::scaling::{Change, Kind, Phase, Verb};
 use crate::control::worker::{StartTime, WaitingChange};
 use crate::model::cluster::{DropletId, format_time_left};
 use crate::model::release::droplet_names;
@@ -34,7 +34,7 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
             format!("after {}{time}", running.describe_end())
         }
         StartTime::AfterJoining(ids) => {
-            let usual = OperationKind::UP.expected_before(Phase::Health, timing);
+            let usual = Kind::Up.expected_before(Phase::Health, timing);
             let time = running.map(|it| describe_time(&it, usual, context)).unwrap_or_default();
             format!("after {} {} joined{time}", names(ids), have(ids))
         }

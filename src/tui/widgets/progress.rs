@@ -10,9 +10,7 @@ use ratatui::text::{Line, Span};
 
 use super::{is_attaching, reason_to_stop, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{
-    DropletStep, Kind, OperationKind, OperationState, Phase, StepState, reconstruct,
-};
+use crate::control::scaling::{DropletStep, Kind, OperationState, Phase, StepState, reconstruct};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
     DropletId, Member, Observation, ReleaseState, Stage, elapsed, format_duration,
@@ -47,10 +45,9 @@ impl<'a> RunningOperation<'a> {
             return Self::find_elsewhere(context);
         };
 
-        let is_release_step = operation.kind.id().is_release_step();
-        let kind =
-            if resumes_addition(operation, context) { OperationKind::UP } else { operation.kind };
-        let mut title = kind.activity.to_owned();
+        let is_release_step = operation.kind.is_release_step();
+        let kind = if resumes_addition(operation, context) { Kind::Up } else { operation.kind };
+        let mut title = kind.words().activity.to_owned();
         if is_release_step && let Some(release) = describe_release(context) {
             title = release;
         }
@@ -58,7 +55,7 @@ impl<'a> RunningOperation<'a> {
             state: Cow::Borrowed(operation),
             title,
             is_release_step,
-            kind: kind.id(),
+            kind: kind,
             machine: None,
         })
     }
@@ -74,13 +71,13 @@ impl<'a> RunningOperation<'a> {
         let state = reconstruct(lock, &observation.members);
         let of_release = release_activity(&state, observation, context);
         let is_release_step = of_release.is_some();
-        let activity = match (of_release, state.kind.direction) {
+        let activity = match (of_release, state.kind.direction()) {
             (Some(activity), _) => activity,
             (None, ScalingAction::NoChange) => "working on this cluster".to_owned(),
-            (None, _) => state.kind.activity.to_lowercase(),
+            (None, _) => state.kind.words().activity.to_lowercase(),
         };
         Some(Self {
-            kind: state.kind.id(),
+            kind: state.kind,
             state: Cow::Owned(state),
             title: format!("{machine} is {activity}"),
             is_release_step,
@@ -95,7 +92,7 @@ impl<'a> RunningOperation<'a> {
         let moved: BTreeSet<DropletId> = self.state.droplets().collect();
         let others =
             observation.serving().filter(|member| !moved.contains(&member.droplet.id)).count();
-        let expected = match self.state.kind.direction {
+        let expected = match self.state.kind.direction() {
             ScalingAction::Up => others + self.state.clones.len(),
             ScalingAction::Down => others,
             ScalingAction::NoChange => serving,
@@ -109,7 +106,7 @@ impl<'a> RunningOperation<'a> {
         match self.state.reason.as_str() {
             "" => String::new(),
             // The title of a release step already gives the reason.
-            _ if self.state.kind.id().is_of_release() => String::new(),
+            _ if self.state.kind.is_of_release() => String::new(),
             cause => {
                 format!("{cause} (at {})", clock(self.state.started_at, &context.options.zone))
             }
@@ -227,7 +224,7 @@ impl<'a> RunningOperation<'a> {
         // Another machine that moves no droplet during a release is probably judging it.
         if context.is_releasing()
             && self.machine.is_some()
-            && kind.direction == ScalingAction::NoChange
+            && kind.direction() == ScalingAction::NoChange
         {
             return String::new();
         }
@@ -248,7 +245,7 @@ impl<'a> RunningOperation<'a> {
 /// stepped aside for a person.
 fn resumes_addition(operation: &OperationState, context: &Context) -> bool {
     let Some(observation) = &context.cluster.observation else { return false };
-    if operation.kind.id() != Kind::Recover {
+    if operation.kind != Kind::Recover {
         return false;
     }
 

@@ -313,7 +313,9 @@ fn note_failed_operations(truth: &mut Truth, state: &AppState) {
             && !outcome.is_done()
             && !matches!(outcome, Outcome::Refused(_))
         {
-            truth.failed_operations.insert((event.at.as_second(), kind.name.to_lowercase()));
+            truth
+                .failed_operations
+                .insert((event.at.as_second(), kind.words().name.to_lowercase()));
         }
     }
 }

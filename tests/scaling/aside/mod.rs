@@ -156,7 +156,7 @@ fn state(handle: &Handle) -> ClusterState {
 
 fn started(handle: &Handle) -> Vec<&'static str> {
     let name = |event: &dropscale::worker::Event| match &event.kind {
-        EventKind::OperationStarted { kind, .. } => Some(kind.key),
+        EventKind::OperationStarted { kind, .. } => Some(kind.key()),
         _ => None,
     };
     state(handle).events.iter().filter_map(name).collect()
@@ -257,7 +257,7 @@ async fn a_single_round_of_autoscaling_still_finishes_its_clones_and_reports_the
         assert!(time <= SECOND * 20, "{time:?}");
         let addition = addition.unwrap();
         let outcome = addition.outcome.unwrap();
-        assert_eq!(addition.kind.key, "up");
+        assert_eq!(addition.kind.key(), "up");
         assert!(outcome.is_done() && outcome.text().contains("web003"), "{outcome:?}");
         bench.assert_addition_is_finished(&format!("{moment:?}"));
     }

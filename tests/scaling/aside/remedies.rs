@@ -59,7 +59,7 @@ fn outcome_of_remedy(handle: &Handle) -> Option<Outcome> {
     state(handle).events.iter().find_map(|event| match &event.kind {
         EventKind::OperationEnded { outcome: Outcome::Refused(_), .. } => None,
         EventKind::OperationEnded { kind, outcome, .. }
-            if ["attach", "power_on"].contains(&kind.key) =>
+            if ["attach", "power_on"].contains(&kind.key()) =>
         {
             Some(outcome.clone())
         }

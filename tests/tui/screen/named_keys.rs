@@ -8,7 +8,7 @@ use dropscale::cluster::{
 };
 use dropscale::model::findings::findings;
 use dropscale::policy::decide;
-use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::ConfirmedReplacement;
 
 use super::headline::with_targets;
@@ -177,7 +177,7 @@ fn nothing_is_advised_for_a_droplet_that_an_operation_works_on() {
         screen.update(|state| {
             let mut operation = Fixture::new(4).scaling_up().build().clusters.remove(0).operation;
             let running = Arc::make_mut(operation.as_mut().unwrap());
-            running.kind = OperationKind::POWER_ON;
+            running.kind = Kind::PowerOn;
             running.clones[0].droplet = Some(droplet);
             state.clusters[0].operation = operation;
         });
@@ -309,7 +309,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
     screen.expect("web002 is still out");
     screen.update(|state| {
         let kind = EventKind::OperationEnded {
-            kind: OperationKind::DETACH,
+            kind: Kind::Detach,
             droplet: Some(clone(2)),
             outcome: Outcome::Done("web002 no longer gets requests".to_owned()),
         };

@@ -2,7 +2,7 @@
 
 use dropscale::cluster::{DropletStatus, Presence, TemporaryLimits};
 use dropscale::config::parse_str;
-use dropscale::scaling::OperationKind;
+use dropscale::scaling::Kind;
 use jiff::SignedDuration;
 
 use super::*;
@@ -221,7 +221,7 @@ fn quitting_says_what_was_not_started() {
 }
 
 /// Reports that a change was not started in a cluster that has this many droplets by now.
-fn drop_change(screen: &mut Screen, kind: &'static OperationKind, droplets: usize) {
+fn drop_change(screen: &mut Screen, kind: Kind, droplets: usize) {
     screen.update(|state| {
         state.clusters[0].observation = cluster(droplets).build().clusters.remove(0).observation;
         let events = Arc::make_mut(&mut state.clusters[0].events);
@@ -235,7 +235,7 @@ fn drop_change(screen: &mut Screen, kind: &'static OperationKind, droplets: usiz
 fn an_addition_that_was_dropped_is_asked_again_and_never_deletes() {
     let mut screen = Screen::new(cluster(5));
     assert_eq!(screen.keys("u8y"), [resize(8, Change::Up(3))]);
-    drop_change(&mut screen, OperationKind::UP, 2);
+    drop_change(&mut screen, Kind::Up, 2);
     screen.expect("Scaling up to 8 droplets was not started: the cluster has changed");
     screen.expect("2 →  8");
     assert_eq!(screen.keys("y"), [], "the question is new, so it must be read first");
@@ -248,7 +248,7 @@ fn an_addition_that_was_dropped_is_asked_again_and_never_deletes() {
 fn a_removal_that_was_dropped_is_asked_again() {
     let mut screen = Screen::new(cluster(4));
     assert_eq!(screen.keys("dy"), [down_to(3, &[clone(3)])]);
-    drop_change(&mut screen, OperationKind::DOWN, 5);
+    drop_change(&mut screen, Kind::Down, 5);
     screen.expect("Scaling down to 3 droplets was not started: the cluster has changed");
     screen.press(KeyCode::Down);
     screen.expect("Deletes   web003, web004");

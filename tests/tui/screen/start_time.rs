@@ -81,7 +81,7 @@ fn started(cluster: &ClusterState) -> Vec<&'static str> {
     let mut keys = Vec::new();
     for event in cluster.events.iter() {
         if let EventKind::OperationStarted { kind, .. } = event.kind {
-            keys.push(kind.key);
+            keys.push(kind.key());
         }
     }
     keys

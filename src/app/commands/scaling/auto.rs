@@ -65,7 +65,7 @@ impl AutoRun {
 
         // Scripts get the status on which the decision was based. A person would be advised to finish
         // what is finished by now.
-        let has_recovered = operation.kind.id().is_recovery() && exit == Exit::Done;
+        let has_recovered = operation.kind.is_recovery() && exit == Exit::Done;
         if has_recovered
             && console.format == OutputFormat::Text
             && let Some(current) = evaluate_again(&mut operator).await

@@ -287,7 +287,7 @@ async fn scale_to(
         let Some(change) = change else {
             return keep_count(wanted, yes, &evaluation, controller, session, console).await;
         };
-        if change.kind().id() == Kind::Up {
+        if change.kind() == Kind::Up {
             evaluation = controller.count_other_droplets(&evaluation).await;
         }
         let Some(plan) = ask_for(Wish::Count, &change, yes, &evaluation, session, console)? else {
@@ -377,7 +377,7 @@ pub(crate) async fn scale(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let is_addition = change.kind().id() == Kind::Up;
+    let is_addition = change.kind() == Kind::Up;
     let evaluation = &if is_addition {
         controller.count_other_droplets(evaluation).await
     } else {
@@ -430,7 +430,7 @@ fn ask_for(
     add_command_flags(&mut plan, session);
     add_time(&mut plan, &evaluation.observation, session, console);
 
-    let [about_one, about_several] = change.kind().questions;
+    let [about_one, about_several] = change.kind().words().questions;
     let question = if plan.droplet_count() > 1 { about_several } else { about_one };
     let is_confirmed =
         Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
@@ -510,7 +510,7 @@ async fn run_planned(
         arrival::require(&awaited, &mut state, &mut operator).await?;
     }
 
-    let has_added = state.kind.id() == Kind::Up && is_done(&state);
+    let has_added = state.kind == Kind::Up && is_done(&state);
     if has_added && evaluation.observation.counts_responses() && !operator.signals.was_received {
         operator.note_rise_in_errors(&mut state).await?;
     }
@@ -548,7 +548,7 @@ pub(crate) fn conclude(
     } else {
         let mut document = json::operation(&state);
         let puts_into_service = matches!(
-            state.kind.id().whole(),
+            state.kind.whole(),
             Kind::Up | Kind::Attach | Kind::PowerOn | Kind::Reboot | Kind::PowerCycle
         );
         if puts_into_service {

@@ -9,7 +9,7 @@ use crate::control::recording::entry::{
     LaneState, RecordedEvent, RecordedRefresh, RecordedRelease, ReleaseResult,
 };
 use crate::control::recording::symptom::{Sighting, Symptom};
-use crate::control::scaling::OperationKind;
+use crate::control::scaling::Kind;
 use crate::model::cluster::{Metric, Sample};
 use crate::model::findings::Level;
 
@@ -47,7 +47,7 @@ pub enum EpisodeKind {
     },
     Symptom(Symptom),
     Release(RecordedRelease),
-    FailedOperation(&'static OperationKind),
+    FailedOperation(Kind),
 }
 
 impl Episode {
@@ -124,7 +124,7 @@ fn remove_explained_load(episodes: &mut Vec<Episode>) {
 fn episode_of_event(event: &RecordedEvent) -> Option<Episode> {
     let kind = if event.level == Level::Error
         && let Some((key, _)) = &event.ended
-        && let Some(operation) = OperationKind::find_any(key)
+        && let Some(operation) = Kind::from_key(key)
     {
         EpisodeKind::FailedOperation(operation)
     } else {

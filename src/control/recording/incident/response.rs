@@ -25,7 +25,8 @@ struct Periods(Vec<[i64; 2]>);
 
 impl Periods {
     fn new(facts: &RecordedFacts, kind: Kind) -> Self {
-        let is_of_kind = |key: &str| [kind, Kind::Recover].contains(&Kind::from_key(key));
+        let is_of_kind =
+            |key: &str| [Some(kind), Some(Kind::Recover)].contains(&Kind::from_key(key));
 
         let mut periods = Vec::<[i64; 2]>::new();
         for event in &facts.events {
@@ -280,5 +281,5 @@ pub fn count_taken_out(facts: &RecordedFacts<'_>, [start, end]: [i64; 2]) -> usi
     let done =
         events.filter(|event| event.level == Level::Done && (start..=end).contains(&event.at));
     let ends = done.filter_map(|event| event.ended.as_ref());
-    ends.filter(|(key, _)| Kind::from_key(key) == Kind::Detach).count()
+    ends.filter(|(key, _)| Kind::from_key(key) == Some(Kind::Detach)).count()
 }

@@ -19,7 +19,7 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
     let failures = failed_work(run, results);
     let stuck = find_stuck(run, results, &failures).await;
 
-    let is_recovery = run.operation.kind().id().is_recovery();
+    let is_recovery = run.operation.kind().is_recovery();
     if is_recovery
         && stuck.is_some()
         && results.iter().all(Result::is_ok)
@@ -66,7 +66,7 @@ async fn find_stuck(
     results: &[DropletResult],
     failures: &[FailedWork],
 ) -> Option<FailedAttempt> {
-    let is_recovery = run.operation.kind().id().is_recovery();
+    let is_recovery = run.operation.kind().is_recovery();
     let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
     if worked_on.is_empty() {
         let failure = failures.first()?;
@@ -160,7 +160,7 @@ impl Ending {
             };
         }
 
-        let is_recovery = run.operation.kind().id().is_recovery();
+        let is_recovery = run.operation.kind().is_recovery();
         let failed_addition =
             failures.iter().find(|it| it.is_addition && !(is_recovery && is_set_aside(it)));
         let failed_removal = failures.iter().find(|it| !it.is_addition && !is_set_aside(it));
@@ -188,7 +188,7 @@ impl Ending {
 async fn has_tried_stuck_droplets(run: &Run) -> bool {
     let Some(observation) = run.last_observation().await else { return false };
     let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
-    let has_recovered = run.operation.kind().id().is_recovery() && !worked_on.is_empty();
+    let has_recovered = run.operation.kind().is_recovery() && !worked_on.is_empty();
     has_recovered
         && observation.last_failure(Work::Recovery).is_some()
         && observation.still_stuck().iter().all(|member| worked_on.contains(&member.droplet.id))

@@ -135,7 +135,7 @@ impl<'a> Patience<'a> {
     fn holds_up_other_clones(&self, observation: &Observation) -> bool {
         let operation = &self.work.run.operation;
         let is_first_wait = self.droplet.unconfirmed_until().is_none();
-        if !operation.kind().id().is_recovery() || !operation.gives_way() || !is_first_wait {
+        if !operation.kind().is_recovery() || !operation.gives_way() || !is_first_wait {
             return false;
         }
         let own: Vec<DropletId> = lock(&self.work.run.state).droplets().collect();

@@ -33,7 +33,7 @@ use super::droplet::health::HealthResults;
 use super::plan::PlanContext;
 use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
-use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
+use super::{Kind, Operation, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Urgency, Work,
@@ -125,25 +125,25 @@ impl Change {
         }
     }
 
-    pub fn kind(&self) -> &'static OperationKind {
+    pub fn kind(&self) -> Kind {
         match self {
-            Self::Up(_) => OperationKind::UP,
-            Self::Down(_) => OperationKind::DOWN,
-            Self::Recover => OperationKind::RECOVER,
-            Self::RemoveIdle => OperationKind::REMOVE_IDLE,
-            Self::Detach(_) => OperationKind::DETACH,
-            Self::Attach(_) | Self::AttachAll => OperationKind::ATTACH,
-            Self::PowerOn(_) => OperationKind::POWER_ON,
-            Self::Reboot(_, RebootMethod::Graceful) => OperationKind::REBOOT,
-            Self::Reboot(_, RebootMethod::PowerCycle) => OperationKind::POWER_CYCLE,
+            Self::Up(_) => Kind::Up,
+            Self::Down(_) => Kind::Down,
+            Self::Recover => Kind::Recover,
+            Self::RemoveIdle => Kind::RemoveIdle,
+            Self::Detach(_) => Kind::Detach,
+            Self::Attach(_) | Self::AttachAll => Kind::Attach,
+            Self::PowerOn(_) => Kind::PowerOn,
+            Self::Reboot(_, RebootMethod::Graceful) => Kind::Reboot,
+            Self::Reboot(_, RebootMethod::PowerCycle) => Kind::PowerCycle,
             Self::RebootInSeries(id, method) => Self::Reboot(*id, *method).kind(),
-            Self::Deploy(_) => OperationKind::DEPLOY,
-            Self::Replace => OperationKind::REPLACE,
-            Self::Roll(_) => OperationKind::ROLL,
-            Self::Limit(_) => OperationKind::LIMIT,
-            Self::ForgetLimit => OperationKind::FORGET_LIMIT,
-            Self::Pause(Some(_)) => OperationKind::PAUSE,
-            Self::Pause(None) => OperationKind::RESUME,
+            Self::Deploy(_) => Kind::Deploy,
+            Self::Replace => Kind::Replace,
+            Self::Roll(_) => Kind::Roll,
+            Self::Limit(_) => Kind::Limit,
+            Self::ForgetLimit => Kind::ForgetLimit,
+            Self::Pause(Some(_)) => Kind::Pause,
+            Self::Pause(None) => Kind::Resume,
         }
     }
 
@@ -161,7 +161,7 @@ impl Change {
         if let Self::Deploy(deployment) = self {
             deployment.title()
         } else {
-            self.kind().title.to_owned()
+            self.kind().words().title.to_owned()
         }
     }
 

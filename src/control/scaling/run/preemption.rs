@@ -171,7 +171,7 @@ impl Run {
         base_tags: &[String],
         observation: &Observation,
     ) -> Result<(), Refusal> {
-        let kind = self.operation.kind().id();
+        let kind = self.operation.kind();
         let mut tags = observation.next_to_recover().into_iter().flat_map(|it| &it.droplet.tags);
         let has_successor = tags.any(|tag| parse_replaces(tag).is_some());
         let is_of_release = kind == Kind::Replace || (kind == Kind::Recover && has_successor);
@@ -202,7 +202,7 @@ impl Run {
 
     /// Runs the work of an operation, and preempts it when others need the lock.
     pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
-        if !matches!(self.operation.kind().id(), Kind::Up | Kind::Recover | Kind::Replace) {
+        if !matches!(self.operation.kind(), Kind::Up | Kind::Recover | Kind::Replace) {
             return work.await;
         }
 
@@ -271,7 +271,7 @@ impl Run {
     /// a recovery can attach that clone, so it would be idle until this addition has ended.
     async fn holds_up_earlier_clone(&self) -> bool {
         let Some(last) = self.last_observation().await else { return false };
-        let is_addition = self.operation.kind().id() == Kind::Up;
+        let is_addition = self.operation.kind() == Kind::Up;
         if !is_addition || last.left_to_attach().next().is_none() {
             return false;
         }

@@ -71,7 +71,7 @@ impl Run {
 
     /// Returns true for a recovery that a pause does not stop.
     fn only_ends_additions(&self, observation: &Observation) -> bool {
-        self.operation.kind().id().is_recovery() && observation.is_arrival_due()
+        self.operation.kind().is_recovery() && observation.is_arrival_due()
     }
 
     /// Returns the base droplet. Unless the driver has just planned the operation, this plans it

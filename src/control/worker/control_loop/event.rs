@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::state::{ClusterState, ConnectionState};
-use crate::control::scaling::{Kind, OperationKind, Outcome};
+use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
@@ -82,13 +82,13 @@ pub enum EventKind {
         is_autoscaling: bool,
     },
     OperationStarted {
-        kind: &'static OperationKind,
+        kind: Kind,
         /// The droplet to remove, if it was named.
         droplet: Option<DropletId>,
         reason: String,
     },
     OperationEnded {
-        kind: &'static OperationKind,
+        kind: Kind,
         /// The droplet that the operation worked on, if there was exactly one.
         droplet: Option<DropletId>,
         outcome: Outcome,
@@ -99,13 +99,13 @@ pub enum EventKind {
     ConfigurationProblem(String),
     /// An operation was not started.
     OperationRefused {
-        kind: &'static OperationKind,
+        kind: Kind,
         /// The droplet to remove, if it was named.
         droplet: Option<DropletId>,
         refusal: Refusal,
     },
     /// A confirmed operation was not started, because the previous one did not succeed.
-    OperationDropped(&'static OperationKind),
+    OperationDropped(Kind),
     /// An operation ended because of a bug.
     OperationCrashed(String),
     /// The task that watches the cluster ended because of a bug. It restarts.
@@ -217,11 +217,11 @@ impl EventKind {
         match self {
             Self::Finding { level, .. } => *level,
             Self::OperationEnded { kind, droplet, outcome } => match outcome {
-                Outcome::Done(_) => success_level(kind, *droplet),
-                Outcome::Refused(_) => refusal_level(kind),
+                Outcome::Done(_) => success_level(*kind, *droplet),
+                Outcome::Refused(_) => refusal_level(*kind),
                 Outcome::Failed(_) => Level::Error,
             },
-            Self::OperationRefused { kind, .. } => refusal_level(kind),
+            Self::OperationRefused { kind, .. } => refusal_level(*kind),
             Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
             Self::Autoscaling { .. }
             | Self::Recommendation { .. }
@@ -255,7 +255,7 @@ impl EventKind {
             Self::Finding { level, .. } => *level == Level::Info,
             // A step that stays impossible becomes a finding.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
-                kind.id().is_release_step()
+                kind.is_release_step()
             }
             Self::Recommendation { decision, is_autoscaling } => {
                 *is_autoscaling && !decision.blocked_by.iter().any(is_worth_logging)
@@ -304,18 +304,21 @@ impl EventKind {
                 format!("Autoscaling is off here. {}", describe_advice(decision))
             }
             Self::OperationStarted { kind, reason, .. } if !kind.is_named_by_noun() => {
-                format!("{}: {reason}", kind.activity)
+                format!("{}: {reason}", kind.words().activity)
             }
             Self::OperationStarted { kind, reason, .. } => {
-                let verb = if kind.id() == Kind::RemoveIdle { "continues" } else { "started" };
-                format!("{} {verb}: {reason}", kind.name)
+                let verb = if *kind == Kind::RemoveIdle { "continues" } else { "started" };
+                format!("{} {verb}: {reason}", kind.words().name)
             }
-            Self::OperationEnded { kind, outcome, .. } => describe_outcome(kind, outcome),
+            Self::OperationEnded { kind, outcome, .. } => describe_outcome(*kind, outcome),
             Self::OperationRefused { kind, refusal, .. } => {
                 format!("{}: {refusal}", kind.describe_fate("refused"))
             }
             Self::OperationDropped(kind) => {
-                format!("{} was not started. Confirm it again if you still want it", kind.name)
+                format!(
+                    "{} was not started. Confirm it again if you still want it",
+                    kind.words().name
+                )
             }
             Self::OperationCrashed(error) => {
                 format!(
@@ -355,24 +358,20 @@ impl EventKind {
     }
 }
 
-fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Level {
-    if kind.id() == Kind::StartDraining {
+fn success_level(kind: Kind, droplet: Option<DropletId>) -> Level {
+    if kind == Kind::StartDraining {
         return Level::Info;
     }
     // The steps of a rollback succeed, but the release has failed.
-    if kind.id() == Kind::RollBack {
+    if kind == Kind::RollBack {
         return if droplet.is_some() { Level::Info } else { Level::Warning };
     }
     Level::Done
 }
 
-fn refusal_level(kind: &'static OperationKind) -> Level {
+fn refusal_level(kind: Kind) -> Level {
     // Recoveries and release steps are routinely refused when another controller is faster.
-    if kind.id().is_recovery() || kind.id().is_release_step() {
-        Level::Info
-    } else {
-        Level::Warning
-    }
+    if kind.is_recovery() || kind.is_release_step() { Level::Info } else { Level::Warning }
 }
 
 fn is_worth_logging(refusal: &Refusal) -> bool {
@@ -395,22 +394,20 @@ fn describe_advice(decision: &Decision) -> String {
     capitalize(&decision.to_string())
 }
 
-fn describe_outcome(kind: &'static OperationKind, outcome: &Outcome) -> String {
+fn describe_outcome(kind: Kind, outcome: &Outcome) -> String {
     let result = match outcome {
-        Outcome::Done(text) if kind.id().is_of_release() || kind.id().is_of_pause() => {
+        Outcome::Done(text) if kind.is_of_release() || kind.is_of_pause() => {
             return text.clone();
         }
         Outcome::Done(text) if !kind.is_named_by_noun() => return text.clone(),
         // The step that rejects a version has done its job, and its text says what has failed.
-        Outcome::Failed(text) if kind.id().is_release_step() => return text.clone(),
-        Outcome::Done(_) if matches!(kind.id(), Kind::Preempted | Kind::StartDraining) => {
-            "is waiting"
-        }
+        Outcome::Failed(text) if kind.is_release_step() => return text.clone(),
+        Outcome::Done(_) if matches!(kind, Kind::Preempted | Kind::StartDraining) => "is waiting",
         Outcome::Done(_) => "finished",
         Outcome::Refused(why) => return format!("{}: {why}", kind.describe_fate("refused")),
         Outcome::Failed(_) => "failed",
     };
-    format!("{} {result}: {}", kind.name, outcome.text())
+    format!("{} {result}: {}", kind.words().name, outcome.text())
 }
 
 fn only_droplet(droplets: &[DropletId]) -> Option<DropletId> {
@@ -508,7 +505,7 @@ impl ClusterState {
         };
         match &event.kind {
             EventKind::OperationEnded { kind, outcome: Outcome::Done(_), .. }
-                if kind.id().is_of_release() =>
+                if kind.is_of_release() =>
             {
                 Some(Witness::Actor)
             }
@@ -525,8 +522,8 @@ impl ClusterState {
             return self.topics.get(&event.id).copied();
         };
         match outcome {
-            Outcome::Done(_) if kind.id() == Kind::Deploy => Some(Topic::ReleaseStart),
-            Outcome::Failed(_) if kind.id().is_release_step() => Some(Topic::ReleaseFailure),
+            Outcome::Done(_) if kind == Kind::Deploy => Some(Topic::ReleaseStart),
+            Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
             _ => None,
         }
     }
@@ -604,14 +601,14 @@ fn is_effect_of_own_operation(event: &NewEvent, cluster: &ClusterState, now: Tim
         _ => return false,
     };
     let droplet = event.kind.droplet();
-    if cluster.running().is_some_and(|it| it.kind.id() == cause && it.droplet() == droplet) {
+    if cluster.running().is_some_and(|it| it.kind == cause && it.droplet() == droplet) {
         return true;
     }
 
     let mut recent = cluster.events.iter().rev().take_while(|it| elapsed(it.at, now) <= MAX_LAG);
     recent.any(|earlier| match &earlier.kind {
         EventKind::OperationEnded { kind, droplet: changed, outcome } => {
-            kind.id() == cause && *changed == droplet && outcome.is_done()
+            *kind == cause && *changed == droplet && outcome.is_done()
         }
         _ => false,
     })

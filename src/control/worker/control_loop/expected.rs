@@ -126,7 +126,7 @@ impl<'a> ExpectedCluster<'a> {
             if matches!(clone.outcome, Some(Outcome::Failed(_) | Outcome::Refused(_))) {
                 continue;
             }
-            match operation.kind.id() {
+            match operation.kind {
                 Kind::Up => self.add_unlisted(clone),
                 Kind::Down => self.remove_listed(clone),
                 _ => {}

@@ -56,7 +56,7 @@ pub(crate) struct Displaced {
 
 impl ClusterState {
     pub(crate) fn start_time(&self, change: &WaitingChange) -> StartTime {
-        if change.kind().id().needs_no_lock() {
+        if change.kind().needs_no_lock() {
             return StartTime::Now;
         }
         if change.awaited_snapshot().is_some() {
@@ -85,7 +85,7 @@ impl ClusterState {
     /// Returns the waiting changes that a new one would overtake or supersede.
     pub(crate) fn displaced_by(&self, change: &WaitingChange) -> Displaced {
         let mut displaced = Displaced::default();
-        if change.kind().id().needs_no_lock() {
+        if change.kind().needs_no_lock() {
             return displaced;
         }
 
@@ -169,7 +169,7 @@ impl ClusterState {
 
     /// Names the droplets that have just returned to service, and may not work.
     fn warn_of_unchecked(&self) -> Option<String> {
-        let is_return = |it: &&OperationState| matches!(it.kind.id(), Kind::Attach | Kind::PowerOn);
+        let is_return = |it: &&OperationState| matches!(it.kind, Kind::Attach | Kind::PowerOn);
         let returns = self.checks().chain(self.running_change().filter(is_return));
         let names: Vec<&str> = returns.flat_map(OperationState::names).collect();
 
@@ -213,9 +213,9 @@ impl ClusterState {
     /// Returns true during a scale-up of the loop itself. That of a replacement takes no more clones.
     fn takes_more_clones(&self) -> bool {
         if let Some(current) = &self.workload.current {
-            return current.kind().id() == Kind::Up;
+            return current.kind() == Kind::Up;
         }
-        self.being_replaced.is_none() && self.running().is_some_and(|it| it.kind.id() == Kind::Up)
+        self.being_replaced.is_none() && self.running().is_some_and(|it| it.kind == Kind::Up)
     }
 
     fn start_in_free_cluster(&self, change: &WaitingChange) -> StartTime {
@@ -240,7 +240,7 @@ impl ClusterState {
         let current = self.workload.current.as_ref();
         let Some(activity) = observation.activity() else {
             let is_adding = match current {
-                Some(own) => own.gives_way() && own.kind().id() == Kind::Up,
+                Some(own) => own.gives_way() && own.kind() == Kind::Up,
                 None => self.is_locked_by_others() && observation.is_autoscaling_adding(spec),
             };
             return if is_adding { StartTime::BeforeAddition } else { StartTime::AfterOperation };

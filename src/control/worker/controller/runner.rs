@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::Observer;
 use crate::control::scaling::{
-    Nonces, Operation, OperationEnd, OperationKind, Outcome, Reporter, Scaler, Steering,
+    Kind, Nonces, Operation, OperationEnd, Outcome, Reporter, Scaler, Steering,
 };
 use crate::io::cloud::{Cloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};
@@ -58,12 +58,7 @@ impl OperationRunner {
     }
 
     /// Records a confirmed change that will not start.
-    pub fn record_cancellation(
-        &self,
-        kind: &OperationKind,
-        droplet: Option<&Droplet>,
-        why: Cancellation,
-    ) {
+    pub fn record_cancellation(&self, kind: Kind, droplet: Option<&Droplet>, why: Cancellation) {
         let why = match why {
             Cancellation::Exit => "dropscale exited",
             Cancellation::Withdrawn => "it was withdrawn",
@@ -81,7 +76,7 @@ impl OperationRunner {
     }
 
     /// Records why a command of several operations has failed between or after them.
-    pub fn record_failure(&self, kind: &OperationKind, droplet: Option<&Droplet>, why: &str) {
+    pub fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &str) {
         let outcome = Outcome::Failed(format!("stopped: {why}"));
         self.journal.record_end(kind, droplet, &(self.nonces)(), &outcome);
     }

@@ -35,7 +35,7 @@ use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };
 use crate::control::scaling::{
-    OperationEnd, OperationKind, OperationState, Outcome, Reporter, ServerErrors, Steering,
+    Kind, OperationEnd, OperationState, Outcome, Reporter, ServerErrors, Steering,
 };
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Droplet, Observation, StuckDrain};
@@ -201,9 +201,9 @@ impl<'a> Driver<'a> {
                 (operation.kind(), operation.change.droplet())
             }
             Goal::Deploy(confirmed) if confirmed.deployment.is_rollback() => {
-                (OperationKind::START_ROLLBACK, None)
+                (Kind::StartRollback, None)
             }
-            Goal::Deploy(_) => (OperationKind::DEPLOY, None),
+            Goal::Deploy(_) => (Kind::Deploy, None),
             _ => return,
         };
         let droplet = droplet.and_then(|id| self.observation.as_ref()?.droplet(id));
@@ -211,7 +211,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Records why a series or a replacement has failed, unless its last operation says that.
-    fn record_failure(&self, kind: &OperationKind, droplet: Option<&Droplet>, error: &DriverError) {
+    fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, error: &DriverError) {
         let is_last_step_done = self.last_end.as_ref().is_some_and(|end| end.errors.is_empty());
         if is_last_step_done || matches!(error, DriverError::ErrorsRose(_)) {
             self.controller.runner().record_failure(kind, droplet, &error.describe());

@@ -6,8 +6,7 @@ use std::collections::VecDeque;
 use super::{Driver, DriverError};
 use crate::control::next::Purpose;
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationEnd, OperationKind, OperationState, Outcome,
-    ResponseWatch,
+    Change, Kind, Occasion, Operation, OperationEnd, OperationState, Outcome, ResponseWatch,
 };
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{Droplet, Member};
@@ -78,7 +77,7 @@ impl Driver<'_> {
         } else if self.last_end.as_ref().is_some_and(OperationEnd::has_failed_check) {
             series.damage = Some(Damage::FailedCheck);
         }
-        end.inspect_err(|error| self.record_failure(OperationKind::REBOOT, None, error))
+        end.inspect_err(|error| self.record_failure(Kind::Reboot, None, error))
     }
 
     async fn reboot_each(
@@ -93,7 +92,7 @@ impl Driver<'_> {
                 continue;
             };
             // A recovery only arrives here if it has failed. It ends the series, but is no reboot.
-            if !state.kind.id().is_recovery() {
+            if !state.kind.is_recovery() {
                 series.operations.push(state.clone());
             }
             let Some(Outcome::Done(text)) = &state.outcome else {

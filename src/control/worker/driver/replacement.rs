@@ -10,7 +10,7 @@ use super::rolling::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Goal, Purpose};
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions,
+    Change, Kind, Occasion, Operation, OperationState, Outcome, Plan, PlanOptions,
     ReplacementOrder, ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
@@ -216,7 +216,7 @@ impl Driver<'_> {
         replacement.is_step_unfinished = was_cut_short || shows_work;
 
         let clone = Some(&replacement.droplet);
-        end.inspect_err(|error| self.record_failure(OperationKind::REPLACEMENT, clone, error))
+        end.inspect_err(|error| self.record_failure(Kind::Replacement, clone, error))
     }
 
     async fn run_replacement(

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Purpose, Situation, allows_next};
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationKind, OperationState, Outcome, ResponseWatch, RollingTask,
+    Change, Kind, Occasion, Operation, OperationState, Outcome, ResponseWatch, RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation};
 
@@ -21,7 +21,7 @@ impl Driver<'_> {
 
         let reservation = self.prepare_reservation().await?;
         let end = reservation.during(self.roll_each(batches)).await;
-        end.inspect_err(|error| self.record_failure(OperationKind::ROLL, None, error))
+        end.inspect_err(|error| self.record_failure(Kind::Roll, None, error))
     }
 
     async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
@@ -167,7 +167,7 @@ impl Driver<'_> {
         }
 
         let last = operations.pop().ok_or(DriverError::Stopped)?;
-        let was_stopped_after_recovery = last.kind.id().is_recovery() && allows_next(&last);
+        let was_stopped_after_recovery = last.kind.is_recovery() && allows_next(&last);
         if was_stopped_after_recovery {
             return Err(DriverError::Stopped);
         }

@@ -87,8 +87,8 @@ impl Question {
     fn needs_queue(&self) -> bool {
         match self {
             Self::Operate(change) | Self::InterruptJobs(change) => {
-                let is_rollback = change.kind().id() == Kind::Deploy && change.is_urgent();
-                !change.kind().id().needs_no_lock() && !is_rollback
+                let is_rollback = change.kind() == Kind::Deploy && change.is_urgent();
+                !change.kind().needs_no_lock() && !is_rollback
             }
             Self::Replace(_) | Self::EndProtection(_) | Self::Withdraw => true,
             Self::PutBack(_) | Self::Quit => false,

@@ -3,7 +3,7 @@
 use super::{ConfirmedEffect, Dialog, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Operation, OperationKind, Plan, ReplacementPlan, Verb,
+    Change, ConfirmedRelease, Kind, Operation, Plan, ReplacementPlan, Verb,
 };
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
@@ -24,7 +24,7 @@ const STILL_READING: &str = "The cluster is still being read. Try again in a mom
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     let situation = context.cluster.situation().ok_or(STILL_READING)?;
     // Pauses and limits do not have to wait.
-    let plan = if change.kind().id().needs_no_lock() {
+    let plan = if change.kind().needs_no_lock() {
         context.cluster.plan_change(change).ok_or(STILL_READING)?
     } else {
         situation.plan_in_turn(change)
@@ -122,7 +122,7 @@ pub(super) fn advise_protection(id: DropletId, context: &Context) -> Option<Stri
     let member = observation.member(id)?;
     let is_leaving = match context.cluster.running() {
         Some(operation) => {
-            operation.kind.direction == ScalingAction::Down
+            operation.kind.direction() == ScalingAction::Down
                 && operation.droplets().any(|it| it == id)
         }
         None => member.is_draining() && observation.lock().is_some(),
@@ -182,14 +182,11 @@ pub(super) fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
 }
 
 /// Returns the warning for a change that the metrics speak against.
-pub(in crate::tui::overlays) fn opposite_advice(
-    context: &Context,
-    kind: &OperationKind,
-) -> Option<String> {
+pub(in crate::tui::overlays) fn opposite_advice(context: &Context, kind: Kind) -> Option<String> {
     let decision = context.cluster.decision.as_ref()?;
     // A failing droplet makes autoscaling try more, but taking it out is the cure.
     let has_suspect = context.cause().is_some_and(|it| it.kind.place() == Some(Place::Application));
-    if has_suspect || !are_opposite(decision.wanted, kind.direction) {
+    if has_suspect || !are_opposite(decision.wanted, kind.direction()) {
         return None;
     }
     Some(format!("the metrics recommend the opposite: {}", context.cluster.why(decision)))
@@ -267,7 +264,7 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         text,
         warnings: warnings(context, cautions),
         requests: plan.requests,
-        button: Some(kind.button),
+        button: Some(kind.words().button),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(run)],
             next,

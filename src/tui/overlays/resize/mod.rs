@@ -131,7 +131,7 @@ impl ResizeDialog {
             _ => return None,
         };
 
-        let activity = dropped.change.kind().activity;
+        let activity = dropped.change.kind().words().activity;
         let droplets = plural(dropped.count, "droplet");
         let cause = if has_changed { ": the cluster has changed" } else { "" };
         dialog.reason = Some(format!("{activity} to {droplets} was not started{cause}"));

@@ -162,7 +162,7 @@ impl<'a> Proposal<'a> {
     pub fn button(&self) -> Option<&'static str> {
         match &self.step {
             ProposedAction::Change(plan) if self.obstacle.is_none() => {
-                Some(plan.change.kind().button)
+                Some(plan.change.kind().words().button)
             }
             ProposedAction::Withdraw => Some("withdraw"),
             _ => None,

@@ -8,9 +8,7 @@ use ratatui::text::{Line, Span};
 use super::keep::Keep;
 use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{
-    Change, OperationKind, OperationState, Plan, PlannedDroplets, Selection,
-};
+use crate::control::scaling::{Change, Kind, OperationState, Plan, PlannedDroplets, Selection};
 use crate::control::worker::{StartTime, WaitingChange};
 use crate::model::cluster::{
     Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
@@ -347,9 +345,9 @@ impl<'a> Text<'a> {
         self.row("Starts", spans)
     }
 
-    fn duration(&self, kind: &OperationKind) -> Option<String> {
+    fn duration(&self, kind: Kind) -> Option<String> {
         let spec = &self.context.cluster.spec;
-        let is_addition = kind.direction == ScalingAction::Up;
+        let is_addition = kind.direction() == ScalingAction::Up;
         // The removal of a queue worker takes as long as its jobs.
         if !is_addition && !spec.has_load_balancer() {
             return None;
@@ -430,7 +428,7 @@ impl<'a> Text<'a> {
 
         let serving = self.proposal.serving_after();
         let needed = self.load.and_then(|load| load.needed);
-        if plan.change.kind().direction == ScalingAction::Down {
+        if plan.change.kind().direction() == ScalingAction::Down {
             let other_minimum = other_scaler(cluster).map_or(0, |other| other.min);
             return match needed {
                 Some(needed) if needed > serving => {

@@ -212,7 +212,7 @@ impl View for DropletPage {
             if let Some(change) = operation.change(Some(self.id))
                 && self.is_possible(&change, context)
             {
-                hints.push((KeyAction::Operate(operation), change.kind().button));
+                hints.push((KeyAction::Operate(operation), change.kind().words().button));
             }
         }
         let situation = context.cluster.situation();

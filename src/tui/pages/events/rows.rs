@@ -71,7 +71,7 @@ impl EventRow {
         else {
             // The row is a single event. A recovery mostly follows a harmless interruption.
             let text = match &start.kind {
-                EventKind::OperationStarted { kind, .. } if kind.id() == Kind::Recover => {
+                EventKind::OperationStarted { kind, .. } if *kind == Kind::Recover => {
                     "Continuing an earlier operation".to_owned()
                 }
                 _ => start.text(),
@@ -83,9 +83,9 @@ impl EventRow {
             return Wording { marked_by: end, text: end.text(), extra: "" };
         };
 
-        if matches!(kind.id().whole(), Kind::Up | Kind::Down) {
+        if matches!(kind.whole(), Kind::Up | Kind::Down) {
             Wording { marked_by: start, text: context.sentence(reason), extra: result }
-        } else if kind.id() == Kind::Recover {
+        } else if kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
             Wording { marked_by: end, text: context.sentence(result), extra: "" }
         } else {
@@ -171,10 +171,10 @@ impl EventRow {
 fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
     let theme = context.theme();
     match &event.kind {
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Up => {
+        EventKind::OperationStarted { kind, .. } if kind.direction() == ScalingAction::Up => {
             ("▲", theme.capacity)
         }
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Down => {
+        EventKind::OperationStarted { kind, .. } if kind.direction() == ScalingAction::Down => {
             ("▼", theme.capacity)
         }
         EventKind::Scaled(ScalingRecord { from, to, .. })
@@ -193,14 +193,14 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
     let mut row_of_running = BTreeMap::<Kind, usize>::new();
     for event in newest_first.into_iter().rev() {
         if let EventKind::OperationEnded { kind, .. } = &event.kind
-            && let Some(index) = row_of_running.remove(&kind.id().whole())
+            && let Some(index) = row_of_running.remove(&kind.whole())
         {
             rows[index].end = Some(event);
             continue;
         }
 
         if let EventKind::OperationStarted { kind, .. } = &event.kind {
-            row_of_running.insert(kind.id().whole(), rows.len());
+            row_of_running.insert(kind.whole(), rows.len());
         }
         rows.push(EventRow::new(event));
     }

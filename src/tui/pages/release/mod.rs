@@ -245,7 +245,7 @@ impl<'a> Comparison<'a> {
         for event in newest_first.take_while(|event| event.at >= self.record.at) {
             if let EventKind::OperationEnded { kind, outcome, .. } = &event.kind
                 && let Outcome::Failed(text) = outcome
-                && kind.id().is_of_release()
+                && kind.is_of_release()
             {
                 return Some(EvidencePanel {
                     title: "Last failure".to_owned(),
@@ -491,7 +491,7 @@ fn headline(comparison: Option<&Comparison>, context: &Context) -> Vec<Line<'sta
     }
 
     // The headline says that the first release starts.
-    if context.cluster.running().is_some_and(|operation| operation.kind.id() == Kind::Deploy) {
+    if context.cluster.running().is_some_and(|operation| operation.kind == Kind::Deploy) {
         return Vec::new();
     }
 

@@ -105,7 +105,7 @@ impl Comparison<'_> {
                 let step = NextStep::Do(StepAction::ReturnBase);
                 return Some(step.describe(self.observation, &self.context.cluster.spec));
             }
-            if !running.state.kind.id().is_of_release() {
+            if !running.state.kind.is_of_release() {
                 return Some(format!("{} first", running.title));
             }
             return running.state.clones.iter().find_map(|clone| {

@@ -101,7 +101,7 @@ fn problem_list(page: &WhyPage, context: &Context) -> Panel {
 
 fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
     let is_change = |event: &Event| match &event.kind {
-        EventKind::OperationStarted { kind, .. } => kind.direction != ScalingAction::NoChange,
+        EventKind::OperationStarted { kind, .. } => kind.direction() != ScalingAction::NoChange,
         kind => matches!(kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }),
     };
     Panel::new("Last changes", last_event_lines(context, (width, count), is_change))

@@ -143,7 +143,7 @@ impl Living {
             let Some(DropletId(id)) = state.clones.first().and_then(|clone| clone.droplet) else {
                 return;
             };
-            if !["reboot", "power_cycle"].contains(&state.kind.key) {
+            if !["reboot", "power_cycle"].contains(&state.kind.key()) {
                 return;
             }
             lock(&run.checker).series_reaches(&run.clock, caller, id, method);

@@ -158,7 +158,7 @@ struct SeriesFailure {
 
 fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<SeriesFailure> {
     let state = series.failed.as_ref()?;
-    let start = if state.kind.id().is_recovery() {
+    let start = if state.kind.is_recovery() {
         "cannot finish an earlier operation, so nothing else was started: ".to_owned()
     } else {
         format!("stopped at {}: ", series.waiting.front()?.name)

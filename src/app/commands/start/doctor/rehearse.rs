@@ -28,8 +28,8 @@ use crate::control::doctor::rehearse::{
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
 use crate::control::scaling::{
-    Change, Occasion, Operation, OperationKind, OperationState, Origin, Phase, PhaseState,
-    ResponseWatch, ServerErrors, removal_requests,
+    Change, Kind, Occasion, Operation, OperationState, Origin, Phase, PhaseState, ResponseWatch,
+    ServerErrors, removal_requests,
 };
 use crate::control::worker::{Driver, Evaluation};
 use crate::io::cloud::{Cloud, DropletAction};
@@ -188,10 +188,10 @@ async fn rehearse(
     console: Console,
 ) -> Result<Rehearsal, Failure> {
     let expected =
-        |kind: &OperationKind| Some(round_estimate(kind.expected_duration(&session.spec().timing)));
+        |kind: Kind| Some(round_estimate(kind.expected_duration(&session.spec().timing)));
     console.board(|board| {
         board.announce(vec![REMOVE]);
-        board.begin("Add", "one clone".to_owned(), expected(OperationKind::UP));
+        board.begin("Add", "one clone".to_owned(), expected(Kind::Up));
     });
     // After a handover, the time that the load balancer takes would be in none of the phases.
     let addition = Operation { change: Change::Up(1), origin: Origin::Rehearsal };
@@ -224,7 +224,7 @@ async fn rehearse(
     let mut operations = vec![added];
     if !operator.signals.was_received {
         console.board(|board| {
-            board.begin(REMOVE, "the same clone".to_owned(), expected(OperationKind::DOWN));
+            board.begin(REMOVE, "the same clone".to_owned(), expected(Kind::Down));
         });
         operations.extend(remove_clone(operator, id, was_seen, session).await?);
     }
@@ -349,7 +349,9 @@ fn phases(operation: &OperationState) -> impl Iterator<Item = &PhaseState> {
 /// Returns the last phase that an operation has reached, without those that undo it.
 fn last_phase(operation: &OperationState) -> Option<Phase> {
     let phases = phases(operation).map(|phase| phase.phase);
-    phases.filter(|phase| *phase != Phase::Cleanup && operation.kind.phases.contains(phase)).last()
+    phases
+        .filter(|phase| *phase != Phase::Cleanup && operation.kind.phases().contains(phase))
+        .last()
 }
 
 impl Rehearsal {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use crate::control::journal::{Record, RecordKind};
-use crate::control::scaling::{Kind, OperationKind, Phase};
+use crate::control::scaling::{Kind, Phase};
 
 /// Finds the operations that only delete queue workers. It remembers those that have not ended, for
 /// the next records.
@@ -33,7 +33,7 @@ impl LaterDeletions {
         let later_deletions = self.track_all(records);
         for record in records {
             if record.operation.as_ref().is_some_and(|id| later_deletions.contains(id)) {
-                record.kind = Some(OperationKind::RECOVER.key.to_owned());
+                record.kind = Some(Kind::Recover.key().to_owned());
             }
         }
     }
@@ -44,7 +44,7 @@ impl LaterDeletions {
         let mut later_deletions = BTreeSet::new();
         for record in records {
             let Some(id) = &record.operation else { continue };
-            if record.operation_kind() != Kind::Down {
+            if record.operation_kind() != Some(Kind::Down) {
                 continue;
             }
 

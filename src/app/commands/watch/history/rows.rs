@@ -44,7 +44,7 @@ impl<'a> RecordedOperation<'a> {
     /// Returns the droplets that a scale-down has left to finish their jobs.
     fn left_to_drain(&self) -> Vec<u64> {
         let is_removal =
-            self.last.operation_kind() == Kind::Down && self.last.event == RecordKind::Ended;
+            self.last.operation_kind() == Some(Kind::Down) && self.last.event == RecordKind::Ended;
         if !is_removal {
             return Vec::new();
         }
@@ -92,7 +92,7 @@ impl<'a> RecordedOperation<'a> {
     /// Returns true if a release's row stands for this operation. It does for the steps that went
     /// well, and for the one that only gave the verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
-        if !self.last.operation_kind().is_of_release() {
+        if !self.last.operation_kind().is_some_and(Kind::is_of_release) {
             return false;
         }
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
@@ -107,7 +107,7 @@ impl<'a> RecordedOperation<'a> {
 
 /// Returns the version whose rejection a step has written to the base droplet.
 fn rejected_version(record: &Record) -> Option<Version> {
-    if record.operation_kind() != Kind::Replace {
+    if record.operation_kind() != Some(Kind::Replace) {
         return None;
     }
 
@@ -149,7 +149,7 @@ fn join_removals<'a>(
 
         // The deletion is recorded as a recovery. It prolongs the scale-downs that it finishes, and
         // only gets its own row if it also worked on other droplets.
-        let is_recovery = operation.last.operation_kind() == Kind::Recover;
+        let is_recovery = operation.last.operation_kind() == Some(Kind::Recover);
         if is_recovery && !finished_scale_downs.is_empty() {
             for &scale_down in &finished_scale_downs {
                 joined[scale_down].ended_at = operation.ended_at;

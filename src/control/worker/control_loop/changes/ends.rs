@@ -49,14 +49,14 @@ fn is_pause(finding: &Finding) -> bool {
 
 /// Returns true if such an operation is running here or has just ended, and so reports itself.
 fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
-    if state.running().is_some_and(|operation| is_wanted(operation.kind.id())) {
+    if state.running().is_some_and(|operation| is_wanted(operation.kind)) {
         return true;
     }
 
     let Some(observation) = &state.observation else { return false };
     let newest_first = state.events.iter().rev();
     let mut recent = newest_first.take_while(|event| elapsed(event.at, observation.at) <= MAX_LAG);
-    recent.any(|event| {
-        matches!(&event.kind, EventKind::OperationEnded { kind, .. } if is_wanted(kind.id()))
-    })
+    recent.any(
+        |event| matches!(&event.kind, EventKind::OperationEnded { kind, .. } if is_wanted(*kind)),
+    )
 }

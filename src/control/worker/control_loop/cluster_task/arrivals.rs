@@ -2,7 +2,7 @@
 //! as a success or a failure once their outcome is known.
 
 use super::ClusterTask;
-use crate::control::scaling::{Kind, OperationKind, OperationState, Outcome};
+use crate::control::scaling::{Kind, OperationState, Outcome};
 use crate::model::cluster::{Arrival, DropletId, Observation};
 
 pub struct PendingAddition {
@@ -18,8 +18,8 @@ impl ClusterTask<'_> {
         if clones.is_empty() {
             return false;
         }
-        let decides_result = operation.kind.id() == Kind::Up
-            && operation.outcome.as_ref().is_some_and(Outcome::is_done);
+        let decides_result =
+            operation.kind == Kind::Up && operation.outcome.as_ref().is_some_and(Outcome::is_done);
         self.inbox.pending_additions.push(PendingAddition { clones, decides_result });
         decides_result
     }
@@ -38,7 +38,7 @@ impl ClusterTask<'_> {
             if arrivals.contains(&Arrival::Pending) {
                 self.inbox.pending_additions.push(addition);
             } else if addition.decides_result {
-                let counter = (OperationKind::UP.key, !arrivals.contains(&Arrival::Failed));
+                let counter = (Kind::Up.key(), !arrivals.contains(&Arrival::Failed));
                 *self.state.operation_counts.entry(counter).or_default() += 1;
             }
         }

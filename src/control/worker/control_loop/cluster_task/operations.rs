@@ -12,8 +12,7 @@ use super::queue::Lane;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
-    Reporter, Steering,
+    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Reporter, Steering,
 };
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
@@ -48,7 +47,7 @@ impl OperationControls {
         Self {
             steering,
             progress_guard: CancellationToken::new().drop_guard(),
-            is_setting_limits: change.is_some_and(|it| it.kind().id() == Kind::Limit),
+            is_setting_limits: change.is_some_and(|it| it.kind().whole() == Kind::Limit),
             unreleased,
         }
     }
@@ -61,8 +60,8 @@ impl ClusterTask<'_> {
             self.log_refusal(&operation, refusal);
             return;
         }
-        let kind = operation.kind().id();
-        if kind.is_of_pause() || (kind == Kind::Limit && self.operation.is_some()) {
+        let kind = operation.kind();
+        if kind.is_of_pause() || (kind.whole() == Kind::Limit && self.operation.is_some()) {
             self.run_beside(operation);
             return;
         }
@@ -100,7 +99,7 @@ impl ClusterTask<'_> {
         self.beside.spawn(async move { Ok(running.await?.state) });
         if let Some(current) = self.state.workload.current.take()
             && let Some(shown) = &self.state.operation
-            && shown.kind == current.kind()
+            && shown.kind.whole() == current.kind().whole()
         {
             self.state.workload.checks.push(Arc::clone(shown));
         }
@@ -241,11 +240,11 @@ impl ClusterTask<'_> {
 
     pub(super) fn start(&mut self, operation: Operation) {
         let kind = operation.kind();
-        if kind.id() == Kind::Deploy {
+        if kind == Kind::Deploy {
             self.changes.is_release_own = true;
         }
         // A release only logs the results of its steps.
-        if !kind.id().is_of_release() {
+        if !kind.is_of_release() {
             self.log(EventKind::OperationStarted {
                 kind,
                 droplet: operation.change.droplet(),
@@ -295,39 +294,39 @@ impl ClusterTask<'_> {
     pub(super) fn record_end(&mut self, operation: &OperationState, was_preempted: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
-            Outcome::Done(_) => operation.kind.id() != Kind::RemoveIdle,
+            Outcome::Done(_) => operation.kind != Kind::RemoveIdle,
             Outcome::Refused(_) => false,
             Outcome::Failed(_) => true,
         };
         let is_open = self.await_arrivals(operation);
         if is_counted && !is_open {
-            let counter = (operation.kind.key, outcome.is_done());
+            let counter = (operation.kind.key(), outcome.is_done());
             *self.state.operation_counts.entry(counter).or_default() += 1;
         }
 
         let mut kind = self.logged_kind(operation, &outcome);
-        if kind.id() == Kind::Up && was_preempted && !operation.on_their_way().is_empty() {
-            kind = OperationKind::PREEMPTED;
+        if kind == Kind::Up && was_preempted && !operation.on_their_way().is_empty() {
+            kind = Kind::Preempted;
         }
-        if kind.id() == Kind::Deploy && !outcome.is_done() {
+        if kind == Kind::Deploy && !outcome.is_done() {
             self.changes.is_release_own = false;
         }
         self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
     }
 
     /// Returns the kind that describes what an operation has actually done.
-    fn logged_kind(&self, operation: &OperationState, outcome: &Outcome) -> &'static OperationKind {
+    fn logged_kind(&self, operation: &OperationState, outcome: &Outcome) -> Kind {
         let waits_for_jobs = outcome.is_done() && operation.left_finishing().next().is_some();
         if waits_for_jobs {
-            return OperationKind::START_DRAINING;
+            return Kind::StartDraining;
         }
 
-        if operation.kind.id().is_release_step()
+        if operation.kind.is_release_step()
             && let Some(observation) = &self.state.observation
             && let Some(release) = observation.release_record()
             && release.has_failed()
         {
-            return OperationKind::ROLL_BACK;
+            return Kind::RollBack;
         }
         operation.kind
     }
@@ -375,7 +374,7 @@ impl ClusterTask<'_> {
 
 /// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.
 fn has_scaled(operation: &OperationState) -> bool {
-    matches!(operation.kind.id(), Kind::Up | Kind::Down | Kind::Recover)
+    matches!(operation.kind, Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)
         && operation.on_their_way().is_empty()
 }

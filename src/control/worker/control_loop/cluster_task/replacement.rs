@@ -143,7 +143,7 @@ impl ClusterTask<'_> {
 
                 if is_new {
                     let kind = operation.kind;
-                    let droplet = kind.id().is_scale_down().then_some(running.leaving);
+                    let droplet = kind.is_scale_down().then_some(running.leaving);
                     self.log(EventKind::OperationStarted { kind, droplet, reason });
                 }
                 self.show_step(operation);

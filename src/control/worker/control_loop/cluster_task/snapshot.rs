@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::queue::Lane;
 use super::{ClusterJob, ClusterTask};
-use crate::control::scaling::{Change, OperationEnd, OperationError, OperationKind, Outcome};
+use crate::control::scaling::{Change, Kind, OperationEnd, OperationError, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
@@ -27,7 +27,7 @@ impl ClusterTask<'_> {
         if let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member) {
             self.start_snapshot(base.droplet.clone(), deployment.clone());
         } else {
-            self.fail_snapshot(EventKind::OperationDropped(OperationKind::DEPLOY));
+            self.fail_snapshot(EventKind::OperationDropped(Kind::Deploy));
         }
     }
 
@@ -67,7 +67,7 @@ impl ClusterTask<'_> {
         let image = match result {
             Ok(image) => image,
             Err(text) => {
-                let kind = OperationKind::DEPLOY;
+                let kind = Kind::Deploy;
                 let outcome = Outcome::Failed(text);
                 self.fail_snapshot(EventKind::OperationEnded { kind, droplet: None, outcome });
                 return;

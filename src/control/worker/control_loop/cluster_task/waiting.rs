@@ -12,9 +12,7 @@ use super::ClusterTask;
 use super::queue::{Action, Lane};
 use super::replacement::RunningReplacement;
 use crate::control::next::may_follow;
-use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize,
-};
+use crate::control::scaling::{Change, Kind, Operation, OperationEnd, Outdated, Resize};
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::start_time::StartTime;
@@ -107,7 +105,7 @@ impl ClusterTask<'_> {
         let is_stopped = self.shared.stopped.is_cancelled();
         let obstacle = |change: &WaitingChange| {
             let operation = change.operation()?;
-            if !operation.kind().id().is_of_release() && !may_follow(operation, &end.state) {
+            if !operation.kind().is_of_release() && !may_follow(operation, &end.state) {
                 return Some(Cancellation::FailedRecovery);
             }
             if is_stopped { Some(Cancellation::Exit) } else { None }
@@ -202,7 +200,7 @@ impl ClusterTask<'_> {
         let Some(observation) = &self.state.observation else { return };
 
         if observation.temporary_limits().is_some() || limits.until <= observation.at {
-            self.log(EventKind::OperationDropped(OperationKind::LIMIT));
+            self.log(EventKind::OperationDropped(Kind::Limit));
             return;
         }
         self.run_beside(Operation::requested(Change::Limit(Some(limits))));
@@ -230,7 +228,7 @@ impl ClusterTask<'_> {
         let Some(situation) = self.state.situation() else { return Warnings::default() };
         match change {
             // Each step of a release checks the cluster itself, and so does a resize.
-            _ if change.kind().id() == Kind::Deploy || !change.may_wait() => Warnings::default(),
+            _ if change.kind().whole() == Kind::Deploy || !change.may_wait() => Warnings::default(),
             WaitingChange::Operation(operation) => {
                 let Ok(mut plan) = situation.plan_in_turn(&operation.change) else {
                     return Warnings::default();

@@ -167,7 +167,7 @@ impl Queue {
     }
 
     fn supersede_releases(&mut self, new: &WaitingChange) -> Vec<Action> {
-        let is_release = |change: &WaitingChange| change.kind().id() == Kind::Deploy;
+        let is_release = |change: &WaitingChange| change.kind().whole() == Kind::Deploy;
         let lanes: &[Lane] = match new.awaited_snapshot() {
             Some(deployment) if !deployment.is_rollback() => {
                 &[Lane::Snapshot, Lane::Started, Lane::Change]

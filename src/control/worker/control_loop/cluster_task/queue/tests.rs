@@ -250,7 +250,7 @@ impl World {
     /// Describes all that later events depend on.
     fn key(&self) -> String {
         let describe = |(lane, entry): (&Lane, &Entry)| {
-            (*lane, entry.waits_for, entry.change.kind().key, number_of(&entry.change))
+            (*lane, entry.waits_for, entry.change.kind().key(), number_of(&entry.change))
         };
         let entries: Vec<_> = self.queue.entries.iter().map(describe).collect();
         format!("{entries:?} {:?} {}", self.running, self.awaits_clones)
