@@ -78,7 +78,7 @@ impl RecordedCluster {
         let events = Arc::make_mut(&mut self.state.events);
         let id = events.last().map_or(0, |event| event.id + 1);
         let kind = EventKind::Finding { level, droplet: None, text: text.to_owned() };
-        *events = vec![Event { id, at: time(self.second), kind, count: 1 }];
+        *events = vec![Event::new(id, time(self.second), kind)];
     }
 
     /// Refreshes every 30 seconds, and waits for the disk.

@@ -170,12 +170,7 @@ mod tests {
         );
         let mut stopped = fixture().build();
         let kind = EventKind::OperationDropped(Kind::Reboot);
-        Arc::make_mut(&mut stopped.clusters[0].events).push(Event {
-            id: u64::MAX,
-            at: now(),
-            kind,
-            count: 1,
-        });
+        Arc::make_mut(&mut stopped.clusters[0].events).push(Event::new(u64::MAX, now(), kind));
         assert_eq!(unfinished(&before, &stopped)[1..], ["Not started in web: reboot"]);
         assert_eq!(unfinished(&stopped, &stopped).len(), 1);
         let mut finish = |outcome| {

@@ -259,7 +259,7 @@ impl StateRecorder {
             let droplet = event.kind.droplet().map(|id| id.0);
             let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text());
             recorded.witness = cluster.witness(event);
-            recorded.topic = cluster.topic(event);
+            recorded.topic = event.topic;
             match &event.kind {
                 EventKind::OperationStarted { kind, reason, .. } => {
                     recorded.operation = Some((kind.key().to_owned(), reason.clone()));

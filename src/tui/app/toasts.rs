@@ -50,8 +50,7 @@ fn is_answer(event: &Event) -> bool {
 /// Returns true for an event that the headline or the Release tab tells in its own words.
 fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
     let is_release_step = cluster.witness(event) == Some(Witness::Actor);
-    let is_in_headline =
-        matches!(cluster.topic(event), Some(Topic::Errors | Topic::ReleaseFailure));
+    let is_in_headline = matches!(event.topic, Some(Topic::Errors | Topic::ReleaseFailure));
     is_in_headline
         || cluster.is_ongoing(event)
         || (is_release_step && tab == Tab::Release)

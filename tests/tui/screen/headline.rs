@@ -300,8 +300,7 @@ fn the_end_of_errors_is_not_the_newest_event_once_they_are_back() {
     screen.update(|state| {
         let text = "server errors are rare again".to_owned();
         let kind = EventKind::FindingResolved { droplet: None, text };
-        state.clusters[0].events =
-            Arc::new(vec![Event { id: 0, at: fixtures::now(), kind, count: 1 }]);
+        state.clusters[0].events = Arc::new(vec![Event::new(0, fixtures::now(), kind)]);
     });
     screen.expect("rare again");
 

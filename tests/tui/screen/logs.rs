@@ -107,8 +107,7 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
             droplet: Some(clone(2)),
             text: "fails its health check".to_owned(),
         };
-        state.clusters[0].events =
-            Arc::new(vec![dropscale::worker::Event { id: 1, at, kind, count: 1 }]);
+        state.clusters[0].events = Arc::new(vec![dropscale::worker::Event::new(1, at, kind)]);
     });
     screen.keys("e/health check");
     screen.press(KeyCode::Enter);

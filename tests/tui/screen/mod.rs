@@ -309,7 +309,7 @@ fn important_events_are_shown_as_messages_once() {
         move |state: &mut AppState| {
             let events = Arc::make_mut(&mut state.clusters[0].events);
             let id = events.last().unwrap().id + 1;
-            events.push(dropscale::worker::Event { id, at: fixtures::now(), kind, count: 1 });
+            events.push(dropscale::worker::Event::new(id, fixtures::now(), kind));
         }
     };
     screen.update(add(EventKind::AutoscalingRefused(Refusal::ReadOnly)));
@@ -327,7 +327,7 @@ fn a_message_does_not_repeat_what_the_open_page_shows() {
         screen.update(|state| {
             let kind =
                 EventKind::DropletsRemoved { droplets: vec![clone(9)], names: "web009".into() };
-            let event = dropscale::worker::Event { id: 99, at: fixtures::now(), kind, count: 1 };
+            let event = dropscale::worker::Event::new(99, fixtures::now(), kind);
             Arc::make_mut(&mut state.clusters[0].events).push(event);
         });
         assert_eq!(screen.text().matches("web009 left").count(), 1, "{}", screen.text());
@@ -347,7 +347,7 @@ fn the_events_of_the_overview_leave_a_lasting_harm_to_the_headline() {
             droplet: None,
             text,
         };
-        let event = dropscale::worker::Event { id: 99, at: fixtures::now(), kind, count: 1 };
+        let event = dropscale::worker::Event::new(99, fixtures::now(), kind);
         Arc::make_mut(&mut state.clusters[0].events).push(event);
     });
     screen.expect("12:00:00 ! 40% of the requests fail");

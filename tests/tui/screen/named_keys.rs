@@ -314,8 +314,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
             outcome: Outcome::Done("web002 no longer gets requests".to_owned()),
         };
         let at = fixtures::now() - Duration::from_secs(50 * 3600);
-        state.clusters[0].events =
-            Arc::new(vec![dropscale::worker::Event { id: 0, at, kind, count: 1 }]);
+        state.clusters[0].events = Arc::new(vec![dropscale::worker::Event::new(0, at, kind)]);
     });
     screen.expect("web002 has been out for 2d");
 }

@@ -50,12 +50,7 @@ fn a_selection_stays_on_its_event() {
     screen.update(|state| {
         let events = Arc::make_mut(&mut state.clusters[0].events);
         let id = events.last().unwrap().id + 1;
-        events.push(Event {
-            id,
-            at: fixtures::now(),
-            kind: EventKind::Autoscaling { on: true },
-            count: 1,
-        });
+        events.push(Event::new(id, fixtures::now(), EventKind::Autoscaling { on: true }));
     });
     screen.press(KeyCode::Enter);
     screen.expect("Repeated");

@@ -222,7 +222,7 @@ fn a_step_of_a_release_is_listed_once_although_two_processes_have_seen_it() {
         recorded(10, "web009 was removed by another dropscale", Witness::Observer),
     ];
     let kind = EventKind::DropletsAdded { droplets: vec![super::clone(1)], names: "web001".into() };
-    state.clusters[0].events = Arc::new(vec![Event { id: 0, at: now, kind, count: 1 }]);
+    state.clusters[0].events = Arc::new(vec![Event::new(0, now, kind)]);
 
     let mut screen = Screen::with(state, fixtures::options(), (200, 60));
     screen.keys("e");
@@ -242,7 +242,7 @@ fn advice_is_in_the_headline_and_not_among_the_events() {
         let cluster = &mut state.clusters[0];
         let decision = cluster.decision.clone().unwrap();
         let kind = EventKind::Recommendation { decision, is_autoscaling: false };
-        cluster.events = Arc::new(vec![Event { id: 0, at: fixtures::now(), kind, count: 1 }]);
+        cluster.events = Arc::new(vec![Event::new(0, fixtures::now(), kind)]);
     });
     for keys in ["", "e"] {
         screen.keys(keys);

@@ -227,7 +227,7 @@ fn drop_change(screen: &mut Screen, kind: Kind, droplets: usize) {
         let events = Arc::make_mut(&mut state.clusters[0].events);
         let kind = EventKind::OperationDropped(kind);
         let id = events.last().unwrap().id + 1;
-        events.push(dropscale::worker::Event { id, at: fixtures::now(), kind, count: 1 });
+        events.push(dropscale::worker::Event::new(id, fixtures::now(), kind));
     });
 }
 

@@ -36,6 +36,7 @@ pub struct Event {
     pub kind: EventKind,
     /// How many times in a row the event happened.
     pub count: u32,
+    pub(crate) topic: Option<Topic>,
 }
 
 /// An event that is about to be recorded.
@@ -64,7 +65,7 @@ impl NewEvent {
 
 impl From<EventKind> for NewEvent {
     fn from(kind: EventKind) -> Self {
-        Self { logged_text: kind.text(), kind, topic: None }
+        Self { logged_text: kind.text(), topic: kind.topic(), kind }
     }
 }
 
@@ -239,6 +240,16 @@ impl EventKind {
             Self::OperationCrashed(_) | Self::TaskCrashed(_) | Self::Disconnected(_) => {
                 Level::Error
             }
+        }
+    }
+
+    /// Returns the topic of an operation's end. That of a problem depends on its findings.
+    fn topic(&self) -> Option<Topic> {
+        let Self::OperationEnded { kind, outcome, .. } = self else { return None };
+        match outcome {
+            Outcome::Done(_) if *kind == Kind::Deploy => Some(Topic::ReleaseStart),
+            Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
+            _ => None,
         }
     }
 
@@ -428,6 +439,11 @@ fn describe(droplets: &[DropletId], names: &str) -> String {
 }
 
 impl Event {
+    /// Creates an event that has happened once.
+    pub fn new(id: u64, at: Timestamp, kind: EventKind) -> Self {
+        Self { id, at, topic: kind.topic(), kind, count: 1 }
+    }
+
     /// Returns how important the event is.
     pub fn level(&self) -> Level {
         self.kind.level()
@@ -460,7 +476,7 @@ impl ClusterState {
             // An id from the time in milliseconds is far above the counted ids of ordinary events.
             let id = record.at.as_millisecond().unsigned_abs() + 1;
             let kind = EventKind::Scaled(record.clone());
-            all.push(Cow::Owned(Event { id, at: record.at, kind, count: 1 }));
+            all.push(Cow::Owned(Event::new(id, record.at, kind)));
         }
 
         for change in changes(self.history.serving.samples()) {
@@ -517,17 +533,6 @@ impl ClusterState {
         }
     }
 
-    pub(crate) fn topic(&self, event: &Event) -> Option<Topic> {
-        let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else {
-            return self.topics.get(&event.id).copied();
-        };
-        match outcome {
-            Outcome::Done(_) if kind == Kind::Deploy => Some(Topic::ReleaseStart),
-            Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
-            _ => None,
-        }
-    }
-
     /// Returns true if a scaling record explains a change in the number of serving droplets.
     fn is_recorded(&self, change: &Event) -> bool {
         let EventKind::ServingChanged { from, to } = change.kind else { return false };
@@ -567,7 +572,7 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
         let at = pair[1].at;
         // An id from the time in milliseconds is far above the counted ids of ordinary events.
         let id = at.as_millisecond().unsigned_abs();
-        Some(Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 })
+        Some(Event::new(id, at, EventKind::ServingChanged { from, to }))
     })
 }
 
@@ -582,15 +587,7 @@ pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into
     if cluster.events.last().is_none_or(|last| last.kind != kind) {
         kind.log(&cluster.spec.name, &logged_text);
     }
-    add(&mut cluster.events, at, kind);
-
-    if let Some(topic) = topic
-        && let (Some(oldest), Some(newest)) = (cluster.events.first(), cluster.events.last())
-    {
-        let topics = Arc::make_mut(&mut cluster.topics);
-        topics.retain(|id, _| *id >= oldest.id);
-        topics.insert(newest.id, topic);
-    }
+    add(&mut cluster.events, at, kind, topic);
 }
 
 /// Returns true if a refresh has only seen what an operation of this process reports itself.
@@ -614,16 +611,17 @@ fn is_effect_of_own_operation(event: &NewEvent, cluster: &ClusterState, now: Tim
     })
 }
 
-fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {
+fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind, topic: Option<Topic>) {
     let events = Arc::make_mut(events);
     if let Some(last) = events.last_mut()
         && last.kind == kind
     {
         last.count = last.count.saturating_add(1);
         last.at = at;
+        last.topic = topic.or(last.topic);
     } else {
         let id = events.last().map_or(0, |last| last.id + 1);
-        events.push(Event { id, at, kind, count: 1 });
+        events.push(Event { id, at, kind, count: 1, topic });
     }
 
     let surplus = events.len().saturating_sub(MAX_EVENTS);
@@ -642,7 +640,7 @@ mod tests {
     fn repeated_events_are_counted_with_the_time_of_the_last_one() {
         let mut events = Arc::default();
         for (second, on) in [(1, true), (2, true), (3, false), (4, true)] {
-            add(&mut events, at(second), EventKind::Autoscaling { on });
+            add(&mut events, at(second), EventKind::Autoscaling { on }, None);
         }
         let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
         assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
@@ -664,7 +662,7 @@ mod tests {
     fn only_the_newest_events_are_kept() {
         let mut events = Arc::default();
         for second in 0..1500 {
-            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()));
+            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()), None);
         }
         assert_eq!((events.len(), events[0].at), (MAX_EVENTS, at(500)));
     }

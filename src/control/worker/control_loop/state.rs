@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::account::AccountOverview;
 use super::cluster_task::queue::Lane;
-use super::event::{Event, Topic};
+use super::event::Event;
 use super::outage::Retry;
 use super::start_time::Workload;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
@@ -118,8 +118,6 @@ pub struct ClusterState {
     pub next_refresh: Option<Timestamp>,
     /// All that the last refresh has worked out. A group that is only watched has none.
     pub(crate) evaluation: Option<Evaluation>,
-    /// The topics of events by their ID, because the released [`Event`] cannot get a field.
-    pub(crate) topics: Arc<BTreeMap<u64, Topic>>,
     /// The assessment of a watched group, which has no evaluation.
     pub(crate) group_assessment: Option<Arc<Assessment>>,
     /// The problems of a watched group that `findings` does not contain.
@@ -157,7 +155,6 @@ impl ClusterState {
             detail: None,
             next_refresh: None,
             evaluation: None,
-            topics: Arc::default(),
             group_assessment: None,
             group_notices: Arc::default(),
             being_replaced: None,

@@ -99,7 +99,7 @@ pub fn heading(incident: &Incident) -> Event {
     let level = incident.level;
     let droplet = incident.droplets.first().copied();
     let kind = EventKind::Finding { level, droplet, text: incident.summary() };
-    Event { id: id(HEADING, incident.at, 0), at: incident.at, kind, count: 1 }
+    Event::new(id(HEADING, incident.at, 0), incident.at, kind)
 }
 
 /// Returns the steps of an incident as events, the newest first.
@@ -116,7 +116,7 @@ fn assign_ids(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>)
     let mut place = 0;
     for (at, kind) in events {
         place = if all.last().is_some_and(|last| last.at == at) { place + 1 } else { 0 };
-        all.push(Event { id: id(source, at, place), at, kind, count: 1 });
+        all.push(Event::new(id(source, at, place), at, kind));
     }
     all.reverse();
     all
