@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use dropscale::cluster::{DropletId, FailureClass, MassFailure, Metric, Problem, Unchecked};
 use dropscale::policy::{
-    Decision, Forecast, NotChanged, NotReleased, NotRemovable, Policy, Reason, Refusal, Surge,
-    decide,
+    Decision, Forecast, Holder, NotChanged, NotReleased, NotRemovable, Policy, Reason, Refusal,
+    Surge, decide,
 };
 
 use super::{Example, MINUTES, example, now, s};
@@ -151,7 +151,7 @@ pub fn refusals() -> Vec<Example> {
         Refusal::SnapshotElsewhere { snapshot: s("web-v2"), region: s("nyc3") },
         Refusal::LoadBalancerFull { name: s("web-lb"), count: 10 },
         Refusal::DropletLimit { limit: 10 },
-        Refusal::InFlight { host: Some(s("bastion")), lock_expires_in: Some(MINUTES) },
+        Refusal::Locked(Holder { host: Some(s("bastion")), expires_in: MINUTES }),
         Refusal::Unfinished { droplets: droplets() },
         Refusal::Cooldown { remaining: MINUTES },
         Refusal::Paused { remaining: MINUTES },

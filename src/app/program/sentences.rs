@@ -203,7 +203,7 @@ fn a_removal_without_a_name_is_refused_with_the_clone_that_is_being_checked() {
     let plan =
         Change::Down(Selection::Count(1)).plan(&seen, &cluster.spec, &cluster.policy, options);
     let refusal = plan.unwrap_err();
-    assert!(matches!(refusal, Refusal::InFlight { .. }), "{refusal:?}");
+    assert!(matches!(refusal, Refusal::Reserved(_)), "{refusal:?}");
     assert_eq!(
         refusal.explain(&seen),
         "clones are only removed by name while a command checks or replaces web001 on laptop (if it \

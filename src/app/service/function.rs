@@ -184,8 +184,7 @@ async fn scale(running: &Running, kind: Kind) -> Value {
     // Only one request may scale at a time, because two could not tell their results apart.
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
-        let refusal = Refusal::InFlight { host: None, lock_expires_in: None };
-        return refused(&before.clusters[0].explain(&refusal).to_string());
+        return refused(&before.clusters[0].explain(&Refusal::Busy).to_string());
     }
 
     let command = match plan(&before, kind) {

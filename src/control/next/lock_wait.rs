@@ -34,7 +34,7 @@ impl LockWait {
         let observation = situation.observation;
         match observation.lock() {
             Some(lock) if !self.may_continue(situation) => {
-                Err(Refusal::in_flight(lock, observation.at))
+                Err(Refusal::of_lock(lock, observation.at))
             }
             _ => Ok(()),
         }

@@ -228,6 +228,6 @@ impl<'a> Situation<'a> {
     fn wait_for_lock(self) -> Option<Next> {
         self.observation
             .lock()
-            .map(|lock| Next::Wait(Delay::Lock(Refusal::in_flight(lock, self.observation.at))))
+            .map(|lock| Next::Wait(Delay::Lock(Refusal::of_lock(lock, self.observation.at))))
     }
 }

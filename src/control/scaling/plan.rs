@@ -155,7 +155,7 @@ impl<'a> PlanContext<'a> {
             .filter(|lock| Some(&lock.nonce) != self.options.own)
             .last();
         match foreign {
-            Some(lock) => Err(Refusal::in_flight(lock, self.observation.at)),
+            Some(lock) => Err(Refusal::of_lock(lock, self.observation.at)),
             None => Ok(()),
         }
     }

@@ -275,9 +275,9 @@ pub struct OperationEnd {
 }
 
 impl OperationEnd {
-    /// Returns true if the operation did not start, because another one had the lock.
+    /// Returns true if the operation did not start, because other work went first.
     pub fn was_locked_out(&self) -> bool {
-        matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
+        matches!(&self.errors[..], [OperationError::Refused(why)] if why.yields_to_other_work())
     }
 
     /// Returns true if a droplet has failed its health check or `clone.check`.

@@ -96,7 +96,7 @@ impl TagRemoval {
     ) -> Result<Self, UndoError> {
         let observation = observer(&cloud, &hooks, spec).read().await?;
         if let Some(lock) = observation.lock() {
-            return Err(Refusal::in_flight(lock, observation.at).into());
+            return Err(Refusal::of_lock(lock, observation.at).into());
         }
         check(&observation, spec, keeps_clones)?;
 

@@ -34,7 +34,7 @@ pub(crate) use evidence::diagnosis::{
 };
 pub(crate) use evidence::estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
 pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};
-pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
+pub use refusal::{Holder, NotChanged, NotReleased, NotRemovable, Refusal};
 pub use rule::decide::decide;
 pub(crate) use rule::decide::decide_after;
 pub(crate) use rule::forecast::capped_cpu_targets;

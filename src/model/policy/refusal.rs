@@ -1,5 +1,6 @@
 //! Reasons not to start an operation. Decisions, plans and running operations share these values.
 
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -11,6 +12,8 @@ use crate::model::cluster::{
     seconds_left, short_list,
 };
 use crate::util::amount::plural;
+
+const OTHER_OPERATION: &str = "another operation is running on this cluster";
 
 /// The reason why an operation is not started, or ended early on purpose.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -74,18 +77,22 @@ pub enum Refusal {
     /// The account's limit is reached.
     #[error("the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it")]
     DropletLimit { limit: u64 },
-    /// Another operation runs on the cluster.
-    #[error(
-        "another operation is running on this cluster{}",
-        holder(host.as_deref(), *lock_expires_in)
-    )]
-    InFlight {
-        /// The machine that it runs on, if known.
-        host: Option<String>,
-        /// The time until the lock expires, in case its holder has died.
-        #[serde(rename = "lock_expires_in_s", serialize_with = "optional_seconds")]
-        lock_expires_in: Option<Duration>,
-    },
+    /// Another operation holds the cluster's lock.
+    #[error("{OTHER_OPERATION} ({0})")]
+    #[serde(rename = "in_flight")]
+    Locked(Holder),
+    /// A command has reserved a clone, so clones are only removed by name.
+    #[error("{OTHER_OPERATION} ({0})")]
+    #[serde(rename = "in_flight")]
+    Reserved(Holder),
+    /// A person waits for the lock, with a change that goes first.
+    #[error("{OTHER_OPERATION} ({0})")]
+    #[serde(rename = "in_flight")]
+    PersonWaiting(Holder),
+    /// This process is running an operation already.
+    #[error("{OTHER_OPERATION}")]
+    #[serde(rename = "in_flight")]
+    Busy,
     /// An earlier operation did not finish.
     #[error(
         "an earlier operation is unfinished ({}): run `dropscale doctor --fix` to finish it now",
@@ -159,6 +166,26 @@ pub enum Refusal {
     /// The program was started with `--dry-run`.
     #[error("changes are disabled by --dry-run: start dropscale without it")]
     DryRun,
+}
+
+/// Who has written the tag that is in the way of an operation, and for how long that tag applies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Holder {
+    /// The holder's machine, if known.
+    pub host: Option<String>,
+    /// The time until the tag expires, in case its holder has died.
+    #[serde(rename = "lock_expires_in_s", serialize_with = "in_seconds")]
+    pub expires_in: Duration,
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(host) = &self.host {
+            write!(f, "started on {host}; ")?;
+        }
+        let left = format_time_left(self.expires_in);
+        write!(f, "if it was interrupted, its lock expires in {left}")
+    }
 }
 
 /// The reason why a droplet may not be removed.
@@ -306,17 +333,22 @@ impl Refusal {
         )
     }
 
+    /// Returns true if other work on the cluster goes first, on this machine or on another one.
+    pub(crate) fn yields_to_other_work(&self) -> bool {
+        matches!(self, Self::Locked(_) | Self::Reserved(_) | Self::PersonWaiting(_) | Self::Busy)
+    }
+
     /// Returns true if the refusal is expected to end without a user's help.
     pub(crate) fn is_temporary(&self) -> bool {
-        matches!(
-            self,
-            Self::InFlight { .. }
-                | Self::Unfinished { .. }
-                | Self::BeingCreated { .. }
-                | Self::Cooldown { .. }
-                | Self::Paused { .. }
-                | Self::BackingOff { .. }
-        )
+        self.yields_to_other_work()
+            || matches!(
+                self,
+                Self::Unfinished { .. }
+                    | Self::BeingCreated { .. }
+                    | Self::Cooldown { .. }
+                    | Self::Paused { .. }
+                    | Self::BackingOff { .. }
+            )
     }
 
     /// For a refusal about a lack of room, names the droplets that take up room but get no work.
@@ -367,7 +399,7 @@ impl Refusal {
         if let Some(text) = self.describe_running_work(observation) {
             return text.into();
         }
-        if matches!(self, Self::InFlight { .. })
+        if self.yields_to_other_work()
             && let Some(activity) = observation.activity()
         {
             return self.message().then(format!(". It is {activity}"));
@@ -387,8 +419,8 @@ impl Refusal {
     fn describe_running_work(&self, observation: &Observation) -> Option<String> {
         let is_locked = observation.lock().is_some();
         let names = match self {
-            Self::InFlight { lock_expires_in: Some(left), .. } if !is_locked => {
-                return observation.describe_reserved_clones(*left);
+            Self::Reserved(holder) if !is_locked => {
+                return observation.describe_reserved_clones(holder.expires_in);
             }
             Self::Unfinished { droplets } if is_locked => short_list(droplets, String::clone),
             Self::NotChanged { name, why: NotChanged::Unfinished }
@@ -471,18 +503,17 @@ impl Refusal {
     }
 
     /// The refusal while another controller holds this lock.
-    pub fn in_flight(lock: &Lock, now: Timestamp) -> Self {
-        let lock_expires_in = Some(Lock::LEASE.saturating_sub(elapsed(lock.at, now)));
-        Self::InFlight { host: lock.host.clone(), lock_expires_in }
+    pub fn of_lock(lock: &Lock, now: Timestamp) -> Self {
+        let expires_in = Lock::LEASE.saturating_sub(elapsed(lock.at, now));
+        Self::Locked(Holder { host: lock.host.clone(), expires_in })
     }
 
-    /// Returns the refusal to choose a clone for removal while a command has reserved one. The
-    /// released type has no variant for that, so it is reported like that command's lock.
+    /// Returns the refusal to choose a clone for removal while a command has reserved one.
     pub(crate) fn of_reserved_clone(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
         let reservation = observation.reservation_on_clone(spec)?;
-        let lock_expires_in = Some(elapsed(observation.at, reservation.until));
+        let expires_in = elapsed(observation.at, reservation.until);
         let host = if reservation.host.is_empty() { None } else { Some(reservation.host) };
-        Some(Self::InFlight { host, lock_expires_in })
+        Some(Self::Reserved(Holder { host, expires_in }))
     }
 }
 
@@ -541,18 +572,6 @@ fn guests_stay(guests: usize) -> String {
     }
 }
 
-fn holder(host: Option<&str>, lock_expires_in: Option<Duration>) -> String {
-    let mut facts = Vec::new();
-    if let Some(host) = host {
-        facts.push(format!("started on {host}"));
-    }
-    if let Some(left) = lock_expires_in {
-        let left = format_time_left(left);
-        facts.push(format!("if it was interrupted, its lock expires in {left}"));
-    }
-    if facts.is_empty() { String::new() } else { format!(" ({})", facts.join("; ")) }
-}
-
 pub(super) fn titles(metrics: &[Metric]) -> String {
     metrics.iter().map(|metric| metric.title()).collect::<Vec<_>>().join(", ")
 }
@@ -565,10 +584,21 @@ pub(super) fn in_seconds<S: Serializer>(
     serializer.serialize_u64(seconds_left(*remaining))
 }
 
-#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
-fn optional_seconds<S: Serializer>(
-    remaining: &Option<Duration>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    remaining.map(seconds_left).serialize(serializer)
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn locks_reservations_and_waiting_people_have_the_same_json() {
+        let holder =
+            Holder { host: Some("bastion".to_owned()), expires_in: Duration::from_secs(90) };
+        for refusal in [Refusal::Locked, Refusal::Reserved, Refusal::PersonWaiting] {
+            assert_eq!(
+                serde_json::to_value(refusal(holder.clone())).unwrap(),
+                json!({ "reason": "in_flight", "host": "bastion", "lock_expires_in_s": 90 })
+            );
+        }
+    }
 }

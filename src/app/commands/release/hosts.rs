@@ -110,7 +110,7 @@ async fn read(
     if let Some(lock) = observation.lock() {
         console.warn(&format!(
             "{}. Pass --wait to wait for it",
-            Refusal::in_flight(lock, observation.at)
+            Refusal::of_lock(lock, observation.at)
         ));
     }
     Ok(observation)

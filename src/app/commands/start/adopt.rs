@@ -170,7 +170,7 @@ fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refus
     observation.require_base(spec)?;
     observation.require_known_tags()?;
     if let Some(lock) = observation.lock() {
-        return Err(Refusal::in_flight(lock, observation.at));
+        return Err(Refusal::of_lock(lock, observation.at));
     }
     Ok(())
 }

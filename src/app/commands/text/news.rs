@@ -176,8 +176,7 @@ fn continues_decision(problem: &Notice) -> bool {
 }
 
 fn rank_of(decision: &Decision, harm: Option<Harm>) -> Rank {
-    let is_operating =
-        decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
+    let is_operating = decision.blocked_by.iter().any(Refusal::yields_to_other_work);
     if decision.wanted == ScalingAction::Up && matches!(harm, Some(Harm::Overloaded { .. })) {
         Rank::Harm
     } else if is_operating {

@@ -134,7 +134,7 @@ impl Lease {
             if may_wait && our_lock < rival {
                 return Ok(false);
             }
-            return Err(Refusal::in_flight(rival, self.cloud.clock().now()).into());
+            return Err(Refusal::of_lock(rival, self.cloud.clock().now()).into());
         }
 
         let is_visible = locks.contains(our_lock);

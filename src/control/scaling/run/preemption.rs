@@ -27,7 +27,7 @@ use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     DropletId, Observation, Reservation, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
-use crate::model::policy::Refusal;
+use crate::model::policy::{Holder, Refusal};
 
 /// How often to check the base droplet for a waiting person, in multiples of `step_poll`.
 const READ_POLLS: u32 = 2;
@@ -192,10 +192,10 @@ impl Run {
     fn give_turn(&self, needed: Urgency, base_tags: &[String]) -> Result<(), Refusal> {
         let now = self.cloud.clock().now();
         match self.find_waiting_person(base_tags) {
-            Some(person) if person.urgency >= needed => Err(Refusal::InFlight {
-                lock_expires_in: Some(elapsed(now, person.until)),
+            Some(person) if person.urgency >= needed => Err(Refusal::PersonWaiting(Holder {
+                expires_in: elapsed(now, person.until),
                 host: Some(person.host),
-            }),
+            })),
             _ => Ok(()),
         }
     }

@@ -568,7 +568,7 @@ impl<'a> Driver<'a> {
         while let Some(observation) = self.observation.clone()
             && let Some(lock) = observation.lock()
         {
-            let refusal = Refusal::in_flight(lock, observation.at);
+            let refusal = Refusal::of_lock(lock, observation.at);
             self.report_once("lock", &format!("Waiting: {refusal}"));
 
             let interval = observation.refresh_interval(self.controller.spec.timing.step_poll * 2);

@@ -537,7 +537,7 @@ fn refusals(
     let is_beside_stuck = observation.is_only_stuck()
         && (work == Work::Addition || observation.delay(Work::Recovery, &spec.timing).is_some());
     if let Some(lock) = observation.lock() {
-        refusals.push(Refusal::in_flight(lock, observation.at));
+        refusals.push(Refusal::of_lock(lock, observation.at));
     } else if !is_beside_stuck {
         let droplets: Vec<String> =
             observation.unfinished().map(|member| member.droplet.name.clone()).collect();

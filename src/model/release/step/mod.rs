@@ -129,7 +129,7 @@ pub(crate) fn next_step(
     if matches!(step, NextStep::Do(_))
         && let Some(lock) = other_lock
     {
-        return NextStep::Wait(Waiting::Lock(Refusal::in_flight(lock, observation.at)));
+        return NextStep::Wait(Waiting::Lock(Refusal::of_lock(lock, observation.at)));
     }
     step
 }

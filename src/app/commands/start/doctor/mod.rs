@@ -119,7 +119,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         && has_half_done_work(observation)
         && let Some(lock) = observation.lock()
     {
-        return Err(Refusal::in_flight(lock, observation.at).into());
+        return Err(Refusal::of_lock(lock, observation.at).into());
     }
     if args.fix && !session.dry_run && needs_repair(observation, session) {
         return repair(args.yes, &found, observation, controller, session, console).await;

@@ -368,8 +368,7 @@ impl Changes {
         }
 
         let is_carried_out = is_autoscaling && decision.action == decision.wanted;
-        let waits_for_operation =
-            decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
+        let waits_for_operation = decision.blocked_by.iter().any(Refusal::yields_to_other_work);
         if is_carried_out || waits_for_operation {
             return None;
         }

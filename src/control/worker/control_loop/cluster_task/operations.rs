@@ -70,7 +70,7 @@ impl ClusterTask<'_> {
         if change.awaited_snapshot().is_some() {
             self.request_snapshot(change);
         } else if !change.may_wait() && self.operation.is_some() {
-            self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
+            self.log_refusal(&operation, Refusal::Busy);
         } else {
             self.inbox.has_requested_release |= kind == Kind::Deploy;
             self.request_change(change);

@@ -97,7 +97,10 @@ impl Hold {
             | Refusal::BackingOff { remaining, .. }
             | Refusal::Paused { remaining } => HoldEnd::At(now.checked_add(remaining).ok()?),
             // These refusals end soon, or do not change the load at which scaling starts.
-            Refusal::InFlight { .. }
+            Refusal::Locked(_)
+            | Refusal::Reserved(_)
+            | Refusal::PersonWaiting(_)
+            | Refusal::Busy
             | Refusal::BeingCreated { .. }
             | Refusal::WouldOverload { .. }
             | Refusal::AdviseOnly => return None,
