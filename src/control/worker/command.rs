@@ -57,14 +57,8 @@ pub enum Command {
     },
     /// Reports a problem with a changed configuration.
     ReportConfiguration { cluster: usize, problem: String },
-    /// Changes the simulated cloud of the demo.
+    /// Changes the simulated cloud. The demo takes this out before it reaches the control loop.
     Demo(DemoCommand),
-    /// Stalls the demo's database, or ends that. [`DemoCommand`] is released and cannot grow.
-    StallDatabase(bool),
-    /// Lets a droplet of the demo fail its requests but pass its health check, or ends that.
-    FailRequests(DropletId, bool),
-    /// Starts or stops the demo's crawler.
-    Crawl(bool),
 }
 
 impl Command {
@@ -228,4 +222,10 @@ pub enum DemoCommand {
     Runaway(DropletId),
     /// Starts or ends an outage of the API.
     Outage(bool),
+    /// Stalls the database, or ends that.
+    StallDatabase(bool),
+    /// Lets a droplet fail its requests but pass its health check, or ends that.
+    FailRequests(DropletId, bool),
+    /// Starts or stops a crawler.
+    Crawl(bool),
 }

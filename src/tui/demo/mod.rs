@@ -90,14 +90,14 @@ impl App {
         } else {
             "The database works again".to_owned()
         };
-        vec![Command::StallDatabase(self.demo.is_database_stalled).into(), Effect::info(text)]
+        send_with_toast(DemoCommand::StallDatabase(self.demo.is_database_stalled), text)
     }
 
     fn toggle_crawler(&mut self) -> Vec<Effect> {
         self.demo.has_crawler = !self.demo.has_crawler;
         let text =
             if self.demo.has_crawler { "A crawler has arrived" } else { "The crawler has left" };
-        vec![Command::Crawl(self.demo.has_crawler).into(), Effect::info(text)]
+        send_with_toast(DemoCommand::Crawl(self.demo.has_crawler), text.to_owned())
     }
 
     /// Returns the droplet for a key while the person has chosen none: the one that the key has
@@ -142,12 +142,12 @@ impl App {
             KeyAction::FailRequests => {
                 if self.demo.failing.remove(&id) {
                     let text = format!("{name} works again");
-                    return vec![Command::FailRequests(id, false).into(), Effect::info(text)];
+                    return send_with_toast(DemoCommand::FailRequests(id, false), text);
                 }
                 self.demo.failing.insert(id);
                 self.demo.tour.has_failed = true;
                 let text = format!("{name} fails its requests, but passes its health check");
-                vec![Command::FailRequests(id, true).into(), Effect::info(text)]
+                send_with_toast(DemoCommand::FailRequests(id, true), text)
             }
             KeyAction::Runaway => {
                 let was_running = self.demo.runaways.remove(&id);

@@ -20,7 +20,7 @@ use super::state::{AppState, ClusterState, ConnectionState};
 use crate::config::ReloadedSettings;
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::Nonces;
-use crate::control::worker::command::{Command, DemoCommand};
+use crate::control::worker::command::Command;
 use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::Cloud;
@@ -50,8 +50,6 @@ pub struct Setup {
     /// Whether the control loop refuses all changes, but still shows their plans.
     pub dry_run: bool,
     pub is_demo: bool,
-    /// Receives the commands for the simulated cloud.
-    pub demo: Option<mpsc::Sender<DemoCommand>>,
     /// Gives each operation its random id.
     pub nonces: Nonces,
     /// Writes the journal, unless it is off.
@@ -74,7 +72,6 @@ impl Setup {
             read_only: false,
             dry_run: false,
             is_demo: false,
-            demo: None,
             nonces,
             journal_writer: None,
             range: Duration::from_secs(3600),
@@ -204,7 +201,7 @@ pub(crate) fn start_with_cache(
     tokio::spawn(report_first_wait(shared));
 
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
-    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
+    tokio::spawn(forward(received, tasks, account, stopped));
     Handle { state, commands, stop }
 }
 
@@ -331,7 +328,6 @@ async fn forward(
     mut commands: mpsc::Receiver<Command>,
     tasks: Vec<mpsc::UnboundedSender<Command>>,
     account: Option<mpsc::UnboundedSender<Command>>,
-    demo: Option<mpsc::Sender<DemoCommand>>,
     stopped: CancellationToken,
 ) {
     loop {
@@ -345,9 +341,6 @@ async fn forward(
         if let Some(account) = &account {
             let _ = account.send(command.clone());
         }
-        if let Command::Demo(command) = command {
-            forward_to_demo(command, demo.as_ref());
-        }
         for task in recipients(&command, &tasks, account.is_some()) {
             // Sending cannot fail, because a task only ends after this function.
             let _ = task.send(command.clone());
@@ -359,15 +352,6 @@ fn next_after_stop(commands: &mut mpsc::Receiver<Command>) -> Option<Command> {
     std::iter::from_fn(|| commands.try_recv().ok()).find(Command::outlasts_stop)
 }
 
-fn forward_to_demo(command: DemoCommand, demo: Option<&mpsc::Sender<DemoCommand>>) {
-    if let Some(demo) = demo
-        && demo.try_send(command).is_ok()
-    {
-        return;
-    }
-    tracing::warn!(?command, "there is no simulated cloud to change");
-}
-
 /// Returns the tasks of the clusters that a command concerns.
 fn recipients<'a>(
     command: &Command,
@@ -375,11 +359,7 @@ fn recipients<'a>(
     has_account: bool,
 ) -> &'a [mpsc::UnboundedSender<Command>] {
     match *command {
-        Command::Demo(_)
-        | Command::StallDatabase(_)
-        | Command::FailRequests(..)
-        | Command::Crawl(_)
-        | Command::Show { .. } => &[],
+        Command::Demo(_) | Command::Show { .. } => &[],
         // All other clusters lose the focus.
         Command::Focus { cluster } => {
             let is_known = cluster < tasks.len() || has_account;

@@ -230,11 +230,6 @@ async fn handle_commands(
     while let Some(command) = commands.recv().await {
         match command {
             Command::Demo(command) => world.with(|world| change_world(world, command)),
-            Command::FailRequests(id, fails) => world.with(|world| world.set_errors(id.0, fails)),
-            Command::Crawl(is_crawled) => world.with(|world| world.set_crawler(is_crawled)),
-            Command::StallDatabase(is_stalled) => {
-                world.with(|world| world.stall_database(is_stalled));
-            }
             other => {
                 if control_loop.send(other).await.is_err() {
                     return;
@@ -253,6 +248,9 @@ fn change_world(world: &mut World, command: DemoCommand) {
         DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
         DemoCommand::Runaway(id) => world.toggle_runaway(id.0),
         DemoCommand::Outage(outage) => world.set_outage(outage),
+        DemoCommand::StallDatabase(is_stalled) => world.stall_database(is_stalled),
+        DemoCommand::FailRequests(id, fails) => world.set_errors(id.0, fails),
+        DemoCommand::Crawl(is_crawled) => world.set_crawler(is_crawled),
     }
 }
 

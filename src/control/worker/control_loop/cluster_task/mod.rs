@@ -295,11 +295,7 @@ impl<'a> ClusterTask<'a> {
             Command::ReportConfiguration { problem, .. } => {
                 self.log(EventKind::ConfigurationProblem(problem));
             }
-            Command::Show { .. }
-            | Command::Demo(_)
-            | Command::StallDatabase(_)
-            | Command::FailRequests(..)
-            | Command::Crawl(_) => {}
+            Command::Show { .. } | Command::Demo(_) => {}
         }
     }
 
