@@ -53,7 +53,6 @@ impl Account {
         let clock = Arc::new(CaseClock { start, ..CaseClock::default() });
         let world = SharedWorld::new(&situation.scenario()?, 1, clock.clone())?;
         world.with(World::keep_log);
-        world.with(|world| world.set_base_image(situation.image));
         for (name, change) in &situation.changes {
             world.with(|world| apply(world, name, change, start))?;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dropscale::simulator::{BaseImage, Scenario};
+use dropscale::simulator::Scenario;
 use jiff::SignedDuration;
 use toml::{Table, Value};
 
@@ -11,8 +11,6 @@ use crate::{Result, text};
 #[derive(Default)]
 pub struct Situation {
     scenario: Table,
-    /// What the droplets were installed from.
-    pub image: BaseImage,
     /// What happens to droplets before the first command, by their names.
     pub changes: Vec<(String, Change)>,
     /// Fields that replace those of each load balancer in the API's responses.
@@ -57,7 +55,7 @@ impl Situation {
             _ if name == "=" => set(&mut self.config, &format!("clusters.web.{given}"))?,
             "global" => set(&mut self.config, rest)?,
             "scenario" => set(&mut self.scenario, rest)?,
-            "image" => self.image = Value::from(rest).try_into()?,
+            "image" => _ = self.scenario.insert(kind.to_owned(), rest.into()),
             "balancer" => set(&mut self.balancer, rest)?,
             "certificate" => _ = self.certificates.insert(name.to_owned(), value),
             "unconfigured" => self.is_unconfigured = true,

@@ -50,13 +50,12 @@ pub use first_minute::{FirstMinute, ServerLog, SshServers};
 pub use request_kind::RequestKind;
 pub use scenario::Scenario;
 pub use scenario_file::ScenarioError;
-pub(crate) use scenario_file::ServedScenario;
 pub use shared::SharedWorld;
 pub use size::Size;
 pub use telemetry::LabelledSamples;
-pub use world::{Action, Flaw, Image, World};
 #[doc(hidden)]
-pub use world::{BaseImage, LastingFault};
+pub use world::LastingFault;
+pub use world::{Action, Flaw, Image, World};
 
 /// The UUID of the account's team.
 const TEAM_ID: &str = "5df3e3004a17e242b7c20ca6c9fc25b701a47ece";

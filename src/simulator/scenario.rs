@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::FaultConfig;
 use super::reports::ReportsConfig;
 use super::workload::WorkloadConfig;
-use super::world::Flaw;
+use super::world::{BaseImage, Flaw};
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,6 +21,8 @@ pub struct Scenario {
     /// How long the account runs before the scenario starts.
     #[serde(default, deserialize_with = "required::deserialize")]
     pub history: Duration,
+    #[serde(default)]
+    pub image: BaseImage,
     #[serde(default)]
     pub account: AccountConfig,
     #[serde(default)]

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
-
-use super::{BaseImage, Scenario, size};
+use super::{Scenario, size};
 use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
+use crate::util::input::read_small_file;
 use crate::util::text::group_digits;
 use crate::util::toml_text;
 
@@ -88,11 +87,9 @@ impl Scenario {
     }
 
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
-        Self::parse_file(&read_file(path)?, path)
-    }
-
-    fn parse_file(text: &str, path: &Path) -> Result<Self, ScenarioError> {
-        let scenario = Self::parse(text, &path.display().to_string())?;
+        let text = read_small_file(path)
+            .map_err(|error| ScenarioError::Unreadable { path: path.to_owned(), error })?;
+        let scenario = Self::parse(&text, &path.display().to_string())?;
         Ok(Self { folder: path.parent().map(Path::to_owned), ..scenario })
     }
 
@@ -146,42 +143,6 @@ impl Scenario {
         }
         check_size("cluster", &self.cluster.size)
     }
-}
-
-/// What `simulate` serves: a scenario, and the setting `image`, which the released type lacks.
-pub(crate) struct ServedScenario {
-    pub scenario: Scenario,
-    pub image: BaseImage,
-}
-
-impl ServedScenario {
-    /// Returns a built-in scenario, or loads a file.
-    pub fn named_or_file(name: &str) -> Result<Self, ScenarioError> {
-        #[derive(Deserialize)]
-        struct ImageSetting {
-            #[serde(default)]
-            image: BaseImage,
-        }
-
-        let path = Path::new(name);
-        if Scenario::names().contains(&name) || !path.exists() {
-            return Ok(Self { scenario: Scenario::named(name)?, image: BaseImage::default() });
-        }
-
-        let mut text = toml_text::normalize(&read_file(path)?);
-        let ImageSetting { image } = toml::from_str(&text).map_err(|error| {
-            ScenarioError::Invalid { name: name.to_owned(), problem: error.to_string() }
-        })?;
-        if let Some(entry) = toml_text::find_top_entry(&text, "image") {
-            text.replace_range(entry.key.start..entry.value.end, "");
-        }
-        Ok(Self { scenario: Scenario::parse_file(&text, path)?, image })
-    }
-}
-
-fn read_file(path: &Path) -> Result<String, ScenarioError> {
-    crate::util::input::read_small_file(path)
-        .map_err(|error| ScenarioError::Unreadable { path: path.to_owned(), error })
 }
 
 fn check_share(name: &str, value: f64) -> Result<(), String> {

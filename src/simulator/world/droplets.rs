@@ -103,7 +103,7 @@ impl World {
         if !self.images.iter().any(|image| image.id == new.image) {
             return Err(invalid("image"));
         }
-        if new.ssh_keys.is_empty() && !self.base_image.has_root_password() {
+        if new.ssh_keys.is_empty() && !self.base_image().has_root_password() {
             return Err(ApiError::unprocessable(
                 "The image for this droplet does not use root passwords, please use an SSH key.",
             ));

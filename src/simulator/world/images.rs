@@ -90,12 +90,7 @@ impl World {
     }
 
     pub(in crate::simulator) fn base_image(&self) -> BaseImage {
-        self.base_image
-    }
-
-    #[doc(hidden)]
-    pub fn set_base_image(&mut self, image: BaseImage) {
-        self.base_image = image;
+        self.scenario.image
     }
 
     /// Returns the image of a droplet. The base droplet has a public one, which is not in
@@ -104,7 +99,7 @@ impl World {
         let private = self.images.iter().find(|image| image.id == droplet.image);
         private.cloned().unwrap_or_else(|| Image {
             id: droplet.image,
-            name: self.base_image.name().to_owned(),
+            name: self.base_image().name().to_owned(),
             created_at_ms: 0,
             droplet: 0,
             min_disk_gib: 7,

@@ -112,7 +112,6 @@ pub struct World {
     first_members: Vec<(u64, i64)>,
     /// All tags, with the time of their creation.
     tags: BTreeMap<String, i64>,
-    base_image: BaseImage,
     images: Vec<Image>,
     /// Snapshots that are being taken, with the time of their completion.
     unfinished_images: Vec<(i64, Image)>,

@@ -60,7 +60,6 @@ impl World {
             former_droplets: Vec::new(),
             first_members: Vec::new(),
             tags: BTreeMap::new(),
-            base_image: super::BaseImage::default(),
             images: Vec::new(),
             unfinished_images: Vec::new(),
             installed: BTreeMap::new(),

@@ -12,7 +12,7 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
 use crate::io::cloud::SystemClock;
-use crate::simulator::{Scenario, ScenarioError, ServedScenario, SharedWorld, http};
+use crate::simulator::{Scenario, ScenarioError, SharedWorld, http};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = scenario_list(|_| true))]
@@ -46,9 +46,8 @@ impl From<ScenarioError> for Failure {
 }
 
 pub async fn run(args: &SimulateArgs, console: Console) -> Result<Exit, Failure> {
-    let ServedScenario { scenario, image } = ServedScenario::named_or_file(&args.scenario)?;
+    let scenario = Scenario::named_or_file(&args.scenario)?;
     let world = SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?;
-    world.with(|world| world.set_base_image(image));
     if let Some(summary) = world.with(|world| world.trace_summary().map(str::to_owned)) {
         console.note(&summary);
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use dropscale::simulator::{BaseImage, Flaw};
+use dropscale::simulator::Flaw;
 use serde_json::json;
 
 use super::{Home, PLAIN, account, on_terminal, read};
@@ -10,15 +10,13 @@ use crate::rewritten_api::{items, rewritten};
 use crate::sample::sample;
 use crate::simulated_api::Api;
 
-fn account_with(image: BaseImage, keys: u32) -> Api {
-    let api = account(&format!("{PLAIN}\naccount.ssh_keys = {keys}"));
-    api.world.with(|world| world.set_base_image(image));
-    api
+fn account_with(image: &str, keys: u32) -> Api {
+    account(&format!("{PLAIN}\nimage = '{image}'\naccount.ssh_keys = {keys}"))
 }
 
 #[test]
 fn a_missing_key_is_named_until_it_is_set() {
-    let cases = [(BaseImage::Fedora, 2, "ssh-key list"), (BaseImage::Custom, 0, "ssh-key import")];
+    let cases = [("fedora", 2, "ssh-key list"), ("custom", 0, "ssh-key import")];
     for (image, keys, advice) in sample(2, cases) {
         let (api, home) = (account_with(image, keys), Home::new());
         let (code, _, err) = home.run(&api, &["init", "--dry-run"]);
@@ -46,11 +44,7 @@ fn a_missing_key_is_named_until_it_is_set() {
 
 #[test]
 fn only_a_known_need_is_a_problem() {
-    let cases = [
-        (BaseImage::Ubuntu, 2, false),
-        (BaseImage::Fedora, 1, false),
-        (BaseImage::Debian, 2, true),
-    ];
+    let cases = [("ubuntu", 2, false), ("fedora", 1, false), ("debian", 2, true)];
     for (image, keys, is_unknown) in sample(3, cases) {
         let (api, home) = (account_with(image, keys), Home::new());
         let (code, document, err) = home.run(&api, &["init", "--yes"]);
@@ -67,7 +61,7 @@ fn only_a_known_need_is_a_problem() {
 
 #[test]
 fn a_terminal_insists_on_a_key() {
-    let (api, home) = (account_with(BaseImage::Fedora, 2), Home::new());
+    let (api, home) = (account_with("fedora", 2), Home::new());
     // The key gets an empty answer and 0 first.
     let shown =
         on_terminal(&home.command(&api, &["init", "--port=80", "--max=2"]), "\n\n0\n2\ny\n");
