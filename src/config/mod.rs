@@ -2,7 +2,7 @@
 //!
 //! `cluster`, `policy`, `hooks` and `global` declare the settings. Each declaration is used to read
 //! the value, to show it in `info`, and to write the example file and docs/configuration.md.
-//! `input` finds the values, `field` holds the types of settings, `moment` parses times,
+//! `input` finds the values, `field` holds the types of settings, `when` parses times,
 //! `structure` reports unknown names, and `load` puts everything together. `token`, `doctl` and
 //! `env_file` find the API token, and `permissions` checks who else can change or read a file.
 //! `reload` says which changes reach running work.
@@ -25,7 +25,6 @@ pub mod keymap;
 mod load;
 mod logs;
 mod metrics;
-mod moment;
 mod new_cluster;
 mod notify;
 mod permissions;
@@ -54,7 +53,6 @@ pub(crate) use global::api_url_warning;
 pub use input::Setting;
 pub(crate) use load::load_without_cluster;
 pub use load::{Config, fields, load, load_existing, parse_str};
-pub use moment::Moment;
 pub use new_cluster::NewCluster;
 pub(crate) use new_cluster::{ssh_user_line, with_ssh_user};
 pub use notify::{Notify, Receiver, SecretUrl};

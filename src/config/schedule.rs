@@ -5,7 +5,7 @@ use jiff::tz::{self, TimeZone};
 use toml::{Table, Value};
 
 use super::field::{Field, no_detail, parsed, tables};
-use super::moment::{parse_date_time, parse_time_of_day};
+use super::when::{parse_date_time, parse_time_of_day};
 use crate::model::policy::{ScheduleEntry, SchedulePeriod};
 use crate::util::suggest::did_you_mean;
 

@@ -1,14 +1,13 @@
-//! Times as people say them, such as `tomorrow 6pm` or `Dec 28 18:00 UTC`. They mean the next such
-//! time, or the last one.
+//! Times as people write them, such as `12h`, `2026-11-28 06:00 UTC` or `tomorrow 6pm`. A time that
+//! recurs means its next occurrence, or its last one.
 
 use std::time::Duration;
 
-use jiff::civil::{Date, Time, Weekday};
+use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, ToSpan};
+use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
-use super::moment::parse_time_of_day;
-use super::{Moment, parse_duration};
+use super::parse_duration;
 use crate::model::cluster::format_duration;
 use crate::util::month;
 use crate::util::zone::split_zone;
@@ -32,24 +31,25 @@ pub enum TimeUse {
     Pause,
 }
 
-/// A parsed time. It adds forms such as `tomorrow 6pm` to [`Moment`], whose public API is fixed.
+/// A time as a person has written it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct When {
-    form: TimeForm,
+    form: Form,
     /// A note for ambiguous input, which says how it was read and how to write the other meaning.
     pub note: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum TimeForm {
-    Moment(Moment),
+enum Form {
+    /// This long from now, or this long ago where a past time is expected.
+    After(Duration),
+    /// At this date and time in the configured time zone.
+    At(DateTime),
+    /// At a time that names its zone.
+    Exact(Timestamp),
+    /// The next or the previous occurrence of this time of day, in the configured time zone.
+    TimeOfDay(Time),
     Words(TimeWords),
-}
-
-impl From<Moment> for When {
-    fn from(moment: Moment) -> Self {
-        Self { form: TimeForm::Moment(moment), note: None }
-    }
 }
 
 impl When {
@@ -67,9 +67,8 @@ impl When {
             return Err(format!("a time has at most {MAX_LENGTH} characters"));
         }
 
-        if let Some(moment) = parse_moment(text, purpose) {
-            let note = other_meaning(text, moment, purpose);
-            return Ok(Self { form: TimeForm::Moment(moment), note });
+        if let Some(form) = parse_form(text, purpose) {
+            return Ok(Self { note: other_meaning(text, &form, purpose), form });
         }
 
         let mut words = TimeWords::parse(text).map_err(|why| {
@@ -81,58 +80,73 @@ impl When {
         })?;
         // "Until Friday midnight" means the end of Friday.
         words.is_end_of_day = words.says_midnight && words.has_day() && purpose != TimeUse::Since;
-        Ok(Self { note: words.other_meaning(text, purpose), form: TimeForm::Words(words) })
+        Ok(Self { note: words.other_meaning(text, purpose), form: Form::Words(words) })
     }
 
     pub fn duration(&self) -> Option<Duration> {
-        if let TimeForm::Moment(Moment::After(duration)) = self.form {
-            Some(duration)
-        } else {
-            None
-        }
+        if let Form::After(duration) = self.form { Some(duration) } else { None }
     }
 
     /// Returns the timestamp. A recurring time, such as `Friday 6pm`, means its next occurrence.
     pub fn resolve(&self, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         match &self.form {
-            TimeForm::Moment(moment) => moment.resolve(now, zone),
-            TimeForm::Words(words) => words.find(now, zone, FORWARDS),
+            Form::After(duration) => now.checked_add(*duration).ok(),
+            Form::At(time) => zone.to_timestamp(*time).ok(),
+            Form::Exact(at) => Some(*at),
+            Form::TimeOfDay(time) => days_around(now, *time, zone).find(|at| *at > now),
+            Form::Words(words) => words.find(now, zone, FORWARDS),
         }
     }
 
     /// Returns the past time that is meant. Fails if it does not exist or is in the future.
     pub fn resolve_past(&self, now: Timestamp, zone: &TimeZone) -> Result<Timestamp, &'static str> {
-        let moment = match &self.form {
-            TimeForm::Moment(moment) => *moment,
-            TimeForm::Words(words) => {
-                Moment::Exact(words.find(now, zone, BACKWARDS).ok_or("there is no such day")?)
+        let start = match &self.form {
+            Form::After(duration) => Some(now.checked_sub(*duration).unwrap_or_default()),
+            Form::At(_) | Form::Exact(_) => self.resolve(now, zone),
+            Form::TimeOfDay(time) => days_around(now, *time, zone).rfind(|at| *at <= now),
+            Form::Words(words) => {
+                Some(words.find(now, zone, BACKWARDS).ok_or("there is no such day")?)
             }
         };
-        moment.resolve_past(now, zone)
+        start
+            .filter(|start| *start <= now)
+            .ok_or("--since is in the future. Without a time zone, the setting time_zone applies")
     }
 }
 
-fn parse_moment(text: &str, purpose: TimeUse) -> Option<Moment> {
-    if purpose == TimeUse::Pause
+/// Parses a duration, a date or a time of day, which are all forms but `Words`.
+fn parse_form(text: &str, purpose: TimeUse) -> Option<Form> {
+    if purpose == TimeUse::Since
+        && let Some(duration) = text.strip_suffix(" ago")
+    {
+        return parse_duration(duration).ok().map(Form::After);
+    }
+    if purpose != TimeUse::Until
         && let Ok(duration) = parse_duration(text)
     {
-        return Some(Moment::After(duration));
+        return Some(Form::After(duration));
     }
-    let moment = match purpose {
-        TimeUse::Since => Moment::parse_past(text),
-        TimeUse::Until | TimeUse::Pause => Moment::parse(text),
-    };
-    moment.ok().or_else(|| parse_offset(text, purpose))
+
+    if let Some(date) = parse_date(text) {
+        return Some(date);
+    }
+    if let Some(time) = parse_time_of_day(text) {
+        return Some(Form::TimeOfDay(time));
+    }
+    if let Ok(duration) = parse_duration(text.trim_start_matches("in ")) {
+        return Some(Form::After(duration));
+    }
+    parse_offset(text, purpose)
 }
 
 /// Parses `now`, `now-2h`, `last 2h`, `for 2h` and `@1795845600`.
-fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
+fn parse_offset(text: &str, purpose: TimeUse) -> Option<Form> {
     if let Some(seconds) = text.strip_prefix('@') {
         let unix_time = seconds.parse().ok()?;
-        return Timestamp::from_second(unix_time).ok().map(Moment::Exact);
+        return Timestamp::from_second(unix_time).ok().map(Form::Exact);
     }
     if text.eq_ignore_ascii_case("now") {
-        return Some(Moment::After(Duration::ZERO));
+        return Some(Form::After(Duration::ZERO));
     }
 
     let prefixes = if purpose == TimeUse::Since {
@@ -146,23 +160,120 @@ fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
         "hour" | "minute" => parse_duration(&format!("1 {rest}")),
         _ => parse_duration(rest),
     };
-    duration.ok().map(Moment::After)
+    duration.ok().map(Form::After)
+}
+
+/// Returns the timestamps of this time of day yesterday, today and tomorrow.
+fn days_around(
+    now: Timestamp,
+    time: Time,
+    zone: &TimeZone,
+) -> impl DoubleEndedIterator<Item = Timestamp> {
+    let today = zone.to_datetime(now).date().to_datetime(time);
+    (-1..=1)
+        .filter_map(move |days: i32| zone.to_timestamp(today.checked_add(days.days()).ok()?).ok())
+}
+
+/// Parses a date with or without a time. Without a time, it is the start of the day.
+fn parse_date(text: &str) -> Option<Form> {
+    if let Ok(zoned) = text.parse::<ZonedDateTime>() {
+        return Some(Form::Exact(zoned.timestamp()));
+    }
+    if let Ok(at) = text.parse() {
+        return Some(Form::Exact(at));
+    }
+
+    let text = strip_weekday(text);
+    let (date_text, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, "00:00"));
+    let time_length = rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count();
+    let (time_text, zone_text) = rest.split_at(time_length);
+
+    let date = Date::strptime("%Y-%m-%d", date_text).ok()?;
+    let has_full_year = date.year() >= 1000;
+    if !has_full_year {
+        return None;
+    }
+    let time = parse_time_of_day(time_text).or_else(|| time_text.parse().ok())?;
+    let at = date.to_datetime(time);
+
+    let (zones, unparsed) = split_zone(zone_text);
+    if !unparsed.is_empty() {
+        return None;
+    }
+    match &zones[..] {
+        [] => Some(Form::At(at)),
+        [zone] => zone.to_timestamp(at).ok().map(Form::Exact),
+        _ambiguous => None,
+    }
+}
+
+/// Removes the weekday with which dates start in our own messages.
+fn strip_weekday(text: &str) -> &str {
+    if let Some(day) = text.get(.."Sat 2026-11-28".len())
+        && Date::strptime("%a %F", day).is_ok()
+        && let Some((_weekday, rest)) = text.split_once(' ')
+    {
+        return rest;
+    }
+    text
+}
+
+/// Parses `6:00`, `18:00:30`, `6pm`, `6.30 p.m.` or `noon`.
+pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
+    const AM: i8 = 0;
+    const PM: i8 = 12;
+
+    let lower = text.to_lowercase().replace(".m.", "m");
+    if lower == "midnight" {
+        Some(Time::midnight())
+    } else if lower == "noon" {
+        parse_clock("12:00")
+    } else if let Some(time) = lower.strip_suffix("am") {
+        parse_12_hour_clock(time, AM)
+    } else if let Some(time) = lower.strip_suffix("pm") {
+        parse_12_hour_clock(time, PM)
+    } else {
+        parse_clock(text)
+    }
+}
+
+fn parse_clock(text: &str) -> Option<Time> {
+    ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
+}
+
+/// Parses `6`, `6:30` or `6.30` in the half of the day that starts at `first_hour`.
+fn parse_12_hour_clock(text: &str, first_hour: i8) -> Option<Time> {
+    let text = text.trim_end().replace('.', ":");
+    let time = parse_clock(&text).or_else(|| parse_clock(&format!("{text}:00")))?;
+    if !(1..=12).contains(&time.hour()) {
+        return None;
+    }
+    time.with().hour(first_hour + time.hour() % 12).build().ok()
+}
+
+/// Parses a date, and returns it as clocks in this zone show it.
+pub(super) fn parse_date_time(text: &str, zone: &TimeZone) -> Option<DateTime> {
+    match parse_date(text.trim())? {
+        Form::At(at) => Some(at),
+        Form::Exact(at) => Some(zone.to_datetime(at)),
+        _ => None,
+    }
 }
 
 fn start_of_day_note(text: &str) -> String {
     format!("{text} was read as the start of that day. For its end, write \"{text} midnight\"")
 }
 
-fn other_meaning(text: &str, moment: Moment, purpose: TimeUse) -> Option<String> {
+fn other_meaning(text: &str, form: &Form, purpose: TimeUse) -> Option<String> {
     let is_number = text.bytes().all(|c| c.is_ascii_digit());
     let is_date_only = !text.contains(':');
-    match moment {
-        Moment::After(duration) if is_number && !duration.is_zero() => {
+    match *form {
+        Form::After(duration) if is_number && !duration.is_zero() => {
             Some(seconds_note(text, duration))
         }
-        Moment::After(duration) => duration_note(text, duration),
-        Moment::At(_) if is_date_only && purpose != TimeUse::Since => Some(start_of_day_note(text)),
-        Moment::TimeOfDay(time) => time_of_day_note(text, time),
+        Form::After(duration) => duration_note(text, duration),
+        Form::At(_) if is_date_only && purpose != TimeUse::Since => Some(start_of_day_note(text)),
+        Form::TimeOfDay(time) => time_of_day_note(text, time),
         _ => None,
     }
 }
@@ -585,6 +696,80 @@ mod tests {
         }
         assert!(note("18h30", TimeUse::Pause).ends_with("\"at 18:30\""));
         assert_eq!(["18:00", "2h", "1h30m", "6pm"].map(|text| note(text, TimeUse::Pause)), [""; 4]);
+    }
+
+    #[test]
+    fn a_past_clock_time_is_a_duration_and_a_date_needs_no_hyphens() {
+        assert_eq!(
+            parse_form("01:00:00", TimeUse::Since),
+            Some(Form::After(Duration::from_secs(3600)))
+        );
+        assert_eq!(
+            parse_form("20261228T06:00-00", TimeUse::Until),
+            Some(Form::Exact("2026-12-28T06:00Z".parse().unwrap()))
+        );
+    }
+
+    #[test]
+    fn any_printed_time_is_read_again() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..1000 {
+            let at = Timestamp::from_millisecond(rng.i64(0..4_000_000_000_000)).unwrap();
+            let text = at
+                .display_with_offset(
+                    jiff::tz::Offset::from_seconds(rng.i32(-48..56) * 900).unwrap(),
+                )
+                .to_string();
+            assert_eq!(parse_form(&text, TimeUse::Until), Some(Form::Exact(at)), "{text}");
+            let (start, end) = text.split_at(rng.usize(..text.len()));
+            assert!(When::until(&format!("{start}é{end}")).is_err());
+        }
+    }
+
+    #[test]
+    fn times_are_read_as_people_write_them() {
+        let now: Timestamp = "2026-11-26T12:00:00Z".parse().unwrap();
+        let berlin = TimeZone::get("Europe/Berlin").unwrap();
+        for (text, expected) in [
+            ("2026-11-28 06:00", "2026-11-28T05:00:00Z"),
+            ("2026-11-28T06:00:30", "2026-11-28T05:00:30Z"),
+            ("2026-11-28", "2026-11-27T23:00:00Z"),
+            ("2026-11-28 6:00", "2026-11-28T05:00:00Z"),
+            ("2026-11-28T06:00:00-08:00", "2026-11-28T14:00:00Z"),
+            ("2026-11-28T06:00:00.5Z", "2026-11-28T06:00:00.5Z"),
+            ("Sat 2026-11-28 06:00 EST", "2026-11-28T11:00:00Z"),
+            ("18:00:00", "2026-11-26T17:00:00Z"),
+            ("6:00", "2026-11-27T05:00:00Z"),
+            ("12h", "2026-11-27T00:00:00Z"),
+            (" 2 days ", "2026-11-28T12:00:00Z"),
+        ] {
+            let when = When::until(text).unwrap();
+            assert_eq!(when.resolve(now, &berlin).unwrap().to_string(), expected, "{text}");
+        }
+        for (text, expected) in
+            [("1 hour ago", "2026-11-26T11:00:00Z"), ("18:00", "2026-11-25T17:00:00Z")]
+        {
+            assert_eq!(
+                When::since(text).unwrap().resolve_past(now, &berlin).unwrap().to_string(),
+                expected
+            );
+        }
+        assert_eq!(
+            parse_date_time("2026-11-28T06:00-08:00", &berlin).unwrap().to_string(),
+            "2026-11-28T15:00:00"
+        );
+        for invalid in [
+            "",
+            "2026-11-28 06:00 IST",
+            "2026-11-28 6:00 pm",
+            "1 hour ago",
+            "tomorrow",
+            "2026-13-28",
+            "2026-11-28 25:00",
+            "-2h",
+        ] {
+            assert!(parse_form(invalid, TimeUse::Until).is_none(), "{invalid}");
+        }
     }
 
     proptest! {
