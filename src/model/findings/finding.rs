@@ -23,7 +23,8 @@ pub enum Level {
     Error,
 }
 
-/// Something that is wrong with a cluster or one of its droplets.
+/// One fact about one droplet, or about the cluster as a whole. Outputs show it as a `Notice`, which
+/// words the same fact about several droplets at once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
     pub kind: FindingKind,

@@ -1,4 +1,4 @@
-//! The kinds of findings about a cluster or a droplet that the library exports.
+//! The facts that a finding can state.
 
 use std::time::Duration;
 
@@ -8,10 +8,9 @@ use super::ReleaseFinding;
 use crate::model::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
 use crate::model::policy::Limits;
 
-/// A problem of a cluster or droplet.
+/// What is wrong with a droplet or a cluster, with its numbers and without words.
 ///
-/// This enum is released and cannot grow, because other programs match on all of its variants. A
-/// new finding is a `NoticeKind` in `findings::notice`.
+/// A new fact is a variant here. `check` or `droplet` finds it, and `text` and `solution` word it.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FindingKind {
     /// Something could not be found or read.

@@ -1,15 +1,16 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
-//! Every output reads a problem as a `notice`. `list` collects them, `rank` orders them among the
-//! other news, and `lasting` has the words for messages that are read later. `failure`, `setup` and
-//! `certificate` find some of them, and `load` has those of the diagnosis. `cause` finds out why
-//! visitors suffer, and `explained` gives its words to the problems that it explains. `lost_base`
-//! follows the base droplet from one observation to the next. `watched` has the problems of a group
-//! without a configuration, and `error_rise` finds the errors that stop a command.
-//!
-//! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
+//! A `finding` is a fact about one droplet or the cluster. `kind` lists those facts, `check` and
 //! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
 //! releases, and `end` knows when one is over.
+//!
+//! A `notice` is the wording of a group of findings, and is what every output reads. `list` collects
+//! the notices, `rank` orders them among the other news, and `lasting` has the words for messages that
+//! are read later. `failure`, `setup` and `certificate` word problems that have no finding, and `load`
+//! those of the diagnosis. `cause` finds out why visitors suffer, and `explained` gives its words to the
+//! problems that it explains. `lost_base` follows the base droplet from one observation to the next.
+//! `watched` has the problems of a group without a configuration, and `error_rise` finds the errors
+//! that stop a command.
 
 mod cause;
 mod certificate;

@@ -1,13 +1,13 @@
-//! A problem of a cluster, in the one form that every output reads. The released [`Finding`] cannot
-//! grow, so it is only one of the sources, and each new problem is a [`NoticeKind`].
+//! The wording of a problem, in the one form that every output reads.
 
 use super::{CauseKind, Finding, FindingGroup, FindingKind, Level, Rank};
 use crate::model::cluster::{Advice, DropletId, Work};
 use crate::model::policy::LoadSource;
 
+/// Where the words of a notice come from. A new fact needs no variant here, but a [`FindingKind`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NoticeKind {
-    /// One of the released kinds, which [`Notice::finding_kind`] returns.
+    /// A group of findings in their usual words. [`Notice::finding_kind`] returns their kind.
     Finding,
     /// A `Finding` that is described in the words of its likely cause.
     Explained,
@@ -44,6 +44,9 @@ pub(crate) enum NoticeKind {
     GroupErrors,
 }
 
+/// The wording of a problem: what is wrong, what follows from it, and what to do. It covers a whole
+/// group of [`Finding`]s, such as three droplets that are off, or has another source, such as the
+/// diagnosis of the load.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Notice {
     pub kind: NoticeKind,
