@@ -86,11 +86,7 @@ impl<'a> Context<'a> {
 
     /// Returns true if an operation works on a droplet, or a confirmed change is about to.
     pub(super) fn is_worked_on(&self, id: DropletId) -> bool {
-        let awaited = match &self.cluster.waiting {
-            Some(WaitingChange::Operation(operation)) => operation.change.droplet(),
-            Some(WaitingChange::Replacement(confirmed)) => Some(confirmed.droplet),
-            None => None,
-        };
+        let awaited = self.cluster.waiting_change().and_then(WaitingChange::droplet);
         if self.cluster.current_target() == Some(id) {
             return true;
         }

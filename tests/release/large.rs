@@ -232,7 +232,7 @@ async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releas
         versions.len() == 2 && versions.iter().all(|version| version.starts_with("web-20")),
         "{versions:?}"
     );
-    assert_eq!(handle.state.borrow().clusters[0].queued, None);
+    assert!(!handle.state.borrow().clusters[0].has_waiting_change());
 }
 
 #[tokio::test(start_paused = true)]
@@ -258,7 +258,7 @@ async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_b
         assert_eq!(bench.versions(), [OLD; 2]);
         let state = handle.state.borrow().clusters[0].clone();
         assert!(
-            state.queued.is_none()
+            !state.has_waiting_change()
                 && state.events.iter().any(|it| it.text().ends_with("no longer released"))
         );
     }

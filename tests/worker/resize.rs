@@ -76,7 +76,7 @@ async fn more_clones_join_the_running_operation_up_to_the_maximum() {
     here.resize(5, Change::Up(2)).await;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(droplets(&world).len(), 5);
-    assert_eq!(here.state().queued, None);
+    assert!(!here.state().has_waiting_change());
 
     here.resize(8, Change::Up(3)).await;
     sleep(UNTIL_QUIET).await;
@@ -121,7 +121,7 @@ async fn a_removal_waits_for_any_machine_and_deletes_only_what_it_named() {
 
         here.resize(2, remove(before[1])).await;
         sleep(Duration::from_secs(1)).await;
-        assert!(here.state().queued.is_some());
+        assert!(here.state().has_waiting_change());
 
         sleep(UNTIL_QUIET).await;
         assert_eq!(droplets(&world), [before[0], before[2]], "{:#?}", here.state().events);
@@ -152,7 +152,7 @@ async fn a_removal_that_no_longer_fits_has_to_be_confirmed_again() {
     sleep(UNTIL_QUIET).await;
     assert_eq!(droplets(&world).len(), 4);
     assert_eq!(here.dropped(), 1);
-    assert_eq!(here.state().queued, None);
+    assert!(!here.state().has_waiting_change());
 }
 
 #[tokio::test(start_paused = true)]

@@ -199,8 +199,7 @@ impl App {
                 cluster.running_change().is_some()
                     || cluster.being_replaced.is_some()
                     || cluster.auto
-                    || cluster.queued.is_some()
-                    || cluster.waiting.is_some()
+                    || cluster.has_waiting_change()
             })
     }
 }

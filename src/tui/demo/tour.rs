@@ -119,7 +119,7 @@ impl Demo {
 /// Leads from the errors to the logs, and from there to the key that takes the droplet out.
 fn remedy(failing: &Member, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
     let Viewpoint { context, tab, selected, .. } = viewpoint;
-    if context.cluster.waiting.is_some() || context.is_worked_on(failing.droplet.id) {
+    if context.cluster.waiting_change().is_some() || context.is_worked_on(failing.droplet.id) {
         return None;
     }
 

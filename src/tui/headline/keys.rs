@@ -108,8 +108,9 @@ impl Viewpoint<'_> {
 
     /// Returns the key that makes up for a droplet which should be taken out.
     fn key_before_take_out(&self, row: &Row) -> Option<Part> {
-        // A confirmed addition may be waiting for its turn already.
-        if self.context.cluster.queued.is_some() {
+        // A confirmed change may make up for it already, but a reboot never does.
+        let mut waiting = self.context.cluster.waiting_operations();
+        if waiting.any(|change| !matches!(change, Change::Reboot(..))) {
             return None;
         }
         match ResizeDialog::refusal_of_addition(self.context) {

@@ -282,7 +282,7 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
     let last = changes.last()?;
     let names: Vec<String> = changes.iter().map(|change| name_change(change, context)).collect();
     let text = names.join(", then ");
-    let (key, effect) = if context.cluster.waiting.as_ref() == Some(last) {
+    let (key, effect) = if context.cluster.waiting_change() == Some(last) {
         (key_of_change(last, context), "shows")
     } else if context.cluster.waiting_resize().is_some() {
         (key_of_change(last, context), "changes")

@@ -5,6 +5,7 @@ use std::time::Duration;
 use dropscale::io::logs::{LogBatch, LogLine, LogNotice, LogOrigin, Severity};
 use jiff::SignedDuration;
 
+use super::resize::{let_wait, reboot_of};
 use super::*;
 
 /// Returns five minutes of a shop's logs. After one minute, web002 loses its database.
@@ -251,4 +252,20 @@ fn at_the_minimum_the_headline_advises_another_droplet_before_the_take_out() {
         screen.expect(advice);
         screen.expect_absent("D takes it out");
     }
+}
+
+#[test]
+fn a_waiting_reboot_neither_replaces_nor_hides_the_addition_before_a_take_out() {
+    let mut screen = page();
+    screen.update(|state| {
+        let policy = Arc::make_mut(&mut state.clusters[0].policy);
+        (policy.min, policy.max) = (4, 8);
+    });
+    let advises_addition =
+        |screen: &Screen| screen.app.advised_keys().iter().any(|(key, _)| key == "u");
+
+    let_wait(&mut screen, reboot_of(1));
+    assert!(advises_addition(&screen), "{}", screen.text());
+    let_wait(&mut screen, Change::Up(1));
+    assert!(!advises_addition(&screen), "{}", screen.text());
 }

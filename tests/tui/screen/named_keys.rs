@@ -12,6 +12,7 @@ use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::ConfirmedReplacement;
 
 use super::headline::with_targets;
+use super::resize::{let_wait, reboot_of};
 use super::*;
 
 const TABS: [&str; 8] = ["", "p", "T", "e", "R", "w", "c", "f"];
@@ -418,6 +419,19 @@ fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
     screen.expect("or remove it with d ");
     screen.keys("iG");
     screen.expect("select web002, then d removes it");
+}
+
+#[test]
+fn d_is_not_advised_while_a_reboot_waits() {
+    for rebooted in [1, 2] {
+        let mut screen = after(die);
+        screen.resize(200, 60);
+        screen.keys("w");
+        screen.expect("or remove it with d ");
+        let_wait(&mut screen, reboot_of(rebooted));
+        screen.expect_absent("remove it with d ");
+        screen.expect_absent("d removes it");
+    }
 }
 
 #[test]

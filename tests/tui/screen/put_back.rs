@@ -115,12 +115,10 @@ fn a_removal_that_has_not_started_is_offered_and_may_start_meanwhile() {
 
 #[test]
 fn a_waiting_removal_is_withdrawn_as_a_whole_and_an_addition_not_at_all() {
-    use dropscale::scaling::Change::{Down, Up};
-
     let mut screen = Screen::new(Fixture::new(4));
-    let_wait(&mut screen, Down(Selection::Droplets(vec![clone(3), clone(2)])));
+    let_wait(&mut screen, Change::Down(Selection::Droplets(vec![clone(3), clone(2)])));
     assert_eq!(screen.keys("GAy"), put_back(&[3, 2]));
-    let_wait(&mut screen, Up(1));
+    let_wait(&mut screen, Change::Up(1));
     assert_eq!(screen.keys("Ay"), []);
 }
 

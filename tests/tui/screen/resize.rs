@@ -1,5 +1,6 @@
 //! The dialog for the number of droplets.
 
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletStatus, Presence, TemporaryLimits};
 use dropscale::config::parse_str;
 use dropscale::scaling::Kind;
@@ -12,13 +13,16 @@ fn cluster(droplets: usize) -> Fixture {
 }
 
 /// Publishes a confirmed change as waiting, as the control loop does.
-pub fn let_wait(screen: &mut Screen, change: dropscale::scaling::Change) {
-    let operation = dropscale::scaling::Operation::requested(change);
-    screen.update(|state| state.clusters[0].queued = Some(operation));
+pub fn let_wait(screen: &mut Screen, change: Change) {
+    screen.update(|state| fixtures::let_wait(&mut state.clusters[0], change));
 }
 
-pub fn removal_of(number: u64) -> dropscale::scaling::Change {
-    dropscale::scaling::Change::Down(Selection::Droplets(vec![clone(number)]))
+pub fn removal_of(number: u64) -> Change {
+    Change::Down(Selection::Droplets(vec![clone(number)]))
+}
+
+pub fn reboot_of(number: u64) -> Change {
+    Change::Reboot(clone(number), RebootMethod::Graceful)
 }
 
 #[test]
@@ -218,6 +222,14 @@ fn quitting_says_what_was_not_started() {
     let_wait(&mut screen, removal_of(1));
     screen.keys("q");
     screen.expect("This cancels the change that is waiting: remove web001.");
+}
+
+#[test]
+fn quitting_asks_first_if_only_a_reboot_waits() {
+    let mut screen = Screen::new(cluster(4).manual());
+    let_wait(&mut screen, reboot_of(1));
+    assert_eq!(screen.keys("q"), []);
+    screen.expect("This cancels the change that is waiting: reboot web001.");
 }
 
 /// Reports that a change was not started in a cluster that has this many droplets by now.

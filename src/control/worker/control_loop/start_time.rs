@@ -20,7 +20,7 @@ pub(crate) struct Workload {
     pub(super) checks: Vec<Arc<OperationState>>,
     /// Whether a replacement has had its turn, and is about to lock the cluster.
     pub(super) is_replacement_starting: bool,
-    pub(super) queue: Queue,
+    pub queue: Queue,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -113,20 +113,20 @@ impl ClusterState {
     /// Returns true if a change of this urgency would need the place of the one that is waiting. A
     /// rollback takes that place, unless it is the one that waits.
     pub(crate) fn is_place_taken_for(&self, urgency: Urgency) -> bool {
-        let Some(waiting) = &self.waiting else { return false };
+        let Some(waiting) = self.waiting_change() else { return false };
         urgency < Urgency::Rollback || waiting.urgency() == Urgency::Rollback
     }
 
     /// Returns the confirmed changes that wait for anything but a snapshot, the next one first.
     pub(crate) fn waiting_changes(&self) -> Vec<WaitingChange> {
         let queue = &self.workload.queue;
-        let mut changes = Vec::from_iter(self.waiting.clone());
+        let mut changes = Vec::from_iter(self.waiting_change().cloned());
         if let Some(change) = self.waiting_resize() {
             let is_second = queue.get(Lane::Resize).is_some_and(|it| queue.ahead_of(it).is_some());
             let position = if is_second { changes.len() } else { 0 };
             changes.insert(position, Operation::requested(change).into());
         }
-        // The scaling of a program or of the service's URL is in the list already.
+        // A scaling that waits for a recovery is in the list already.
         if let Some(started) = queue.get(Lane::Started).filter(|change| change.may_wait()) {
             changes.insert(0, started.clone());
         }

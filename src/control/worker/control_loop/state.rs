@@ -14,7 +14,7 @@ use super::outage::Retry;
 use super::start_time::Workload;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
-use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
+use crate::control::scaling::{Change, Deployment, OperationState, Plan, PlanOptions};
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::controller::evaluation::{Decided, Evaluation};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
@@ -101,8 +101,6 @@ pub struct ClusterState {
     pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
-    /// A confirmed operation that waits until an unfinished one is completed.
-    pub queued: Option<Operation>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
     /// The events, oldest first.
@@ -124,8 +122,7 @@ pub struct ClusterState {
     pub(crate) group_notices: Arc<Vec<Notice>>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
-    /// The confirmed change that waits for its turn, unless that is a number of droplets.
-    pub(crate) waiting: Option<WaitingChange>,
+    /// What the control loop has started, and the confirmed changes that wait.
     pub(crate) workload: Workload,
     /// The clone that this process is replacing. Its reservation only shows at the next refresh.
     pub(crate) being_replaced: Option<DropletId>,
@@ -146,7 +143,6 @@ impl ClusterState {
             history: Arc::new(PastMetrics { range, ..PastMetrics::default() }),
             decision: None,
             operation: None,
-            queued: None,
             operation_counts: BTreeMap::new(),
             events: Arc::default(),
             log: Arc::default(),
@@ -159,7 +155,6 @@ impl ClusterState {
             group_notices: Arc::default(),
             being_replaced: None,
             metrics_outage: None,
-            waiting: None,
             workload: Workload::default(),
             unconfirmed: None,
         }
@@ -170,29 +165,30 @@ impl ClusterState {
         self.operation.as_deref().filter(|operation| operation.outcome.is_none())
     }
 
-    pub(super) fn set_queued(&mut self, operation: Option<Operation>) {
-        self.queued = operation;
+    /// Returns true if any confirmed change has not started yet.
+    pub fn has_waiting_change(&self) -> bool {
+        self.workload.queue.changes().next().is_some()
+    }
+
+    /// Returns the confirmed change that waits for its turn, unless that is a number of droplets.
+    pub(crate) fn waiting_change(&self) -> Option<&WaitingChange> {
+        self.workload.queue.get(Lane::Change)
+    }
+
+    /// Returns what the operations will do that are confirmed, and have not started yet.
+    pub(crate) fn waiting_operations(&self) -> impl Iterator<Item = &Change> {
+        self.workload.queue.changes().filter_map(WaitingChange::operation).map(|it| &it.change)
     }
 
     /// Returns the confirmed addition or removal that has not started.
     pub(crate) fn waiting_resize(&self) -> Option<Change> {
-        if let Some(resize) = self.workload.queue.get(Lane::Resize).and_then(WaitingChange::resize)
-        {
-            return Some(resize.change.clone());
-        }
-        let change = self.queued.as_ref()?.change.clone();
-        matches!(change, Change::Up(_) | Change::Down(_)).then_some(change)
+        let is_resize = |change: &&Change| matches!(change, Change::Up(_) | Change::Down(_));
+        self.waiting_operations().find(is_resize).cloned()
     }
 
     /// Returns the confirmed release whose snapshot is being taken.
     pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
-        if let Some(release) = self.workload.queue.get(Lane::Snapshot) {
-            return release.awaited_snapshot();
-        }
-        match &self.queued.as_ref()?.change {
-            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
-            _ => None,
-        }
+        self.workload.queue.get(Lane::Snapshot)?.awaited_snapshot()
     }
 
     /// Returns the name of the snapshot that is being taken for a confirmed release.

@@ -37,8 +37,12 @@ impl ClusterState {
 
     /// Returns true if a scale-down by one droplet is possible, and would choose this one.
     fn would_remove(&self, id: DropletId, expected: &ExpectedCluster) -> bool {
+        // Even a reboot changes which droplets serve: it may revive this one, or take another out.
+        if self.waiting_operations().next().is_some() {
+            return false;
+        }
         let Ok(plan) = expected.plan_removal(1, &[]) else { return false };
-        self.queued.is_none() && plan.existing().iter().all(|clone| clone.droplet == id)
+        plan.existing().iter().all(|clone| clone.droplet == id)
     }
 
     /// The new droplets of a release only take the place of their predecessors, and don't count.

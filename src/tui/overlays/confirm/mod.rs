@@ -365,7 +365,7 @@ impl View for Confirm {
         }
 
         self.shows_waiting_change =
-            self.question.needs_queue() && context.cluster.waiting.is_some();
+            self.question.needs_queue() && context.cluster.waiting_change().is_some();
 
         let lines = dialog.lines(context);
         let full_width = if dialog.requests.is_empty() { WIDTH } else { WIDTH_WITH_REQUESTS };

@@ -54,7 +54,7 @@ fn start_line(change: &WaitingChange, context: &Context) -> String {
 
 /// Shows the change that is waiting, because there is only room for one.
 pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
-    let change = context.cluster.waiting.as_ref()?;
+    let change = context.cluster.waiting_change()?;
     let name = name_change(change, context);
     let mut lines =
         vec![format!("You have confirmed this already: {name}."), start_line(change, context)];

@@ -66,7 +66,7 @@ impl Interface {
     }
 
     fn is_resize_waiting(&self) -> bool {
-        self.control_loop.state.borrow().clusters[0].queued.is_some()
+        self.control_loop.state.borrow().clusters[0].has_waiting_change()
     }
 
     fn running_operation(&self) -> Option<Nonce> {

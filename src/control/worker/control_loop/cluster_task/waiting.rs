@@ -142,10 +142,7 @@ impl ClusterTask<'_> {
 
     pub(super) fn publish_queue(&mut self) {
         self.notice_taken_resize();
-        let queue = &mut self.inbox.queue;
-        queue.review(|change| awaits_clones(change, &self.state));
-        self.state.set_queued(queue.shown().cloned());
-        self.state.waiting = queue.get(Lane::Change).cloned();
+        self.inbox.queue.review(|change| awaits_clones(change, &self.state));
         self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
         self.state.workload.queue = self.inbox.queue.clone();
         self.state.workload.is_replacement_starting = self.has_head_start()

@@ -315,10 +315,9 @@ impl Queue {
         entries.into_iter().flatten().filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
     }
 
-    /// Returns the waiting operation that is published. A replacement is published separately.
-    pub fn shown(&self) -> Option<&Operation> {
-        let lanes = [Lane::Started, Lane::Change, Lane::Snapshot, Lane::Resize];
-        lanes.into_iter().find_map(|lane| self.get(lane)?.operation())
+    /// Returns all changes that wait, starting with the number of droplets.
+    pub fn changes(&self) -> impl Iterator<Item = &WaitingChange> {
+        self.entries.keys().filter_map(|lane| self.get(*lane))
     }
 
     /// Returns true while a change waits for nothing but the lock. One that waits for a new clone must

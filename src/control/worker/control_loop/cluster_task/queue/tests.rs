@@ -244,7 +244,7 @@ impl World {
             self.queue.entries.values().map(|it| number_of(&it.change)).collect();
         assert_eq!(held, self.open.keys().copied().collect(), "law 1: a change is lost");
         let does_any_wait = self.open.keys().any(|number| self.running != Running::Change(*number));
-        assert!(!does_any_wait || self.queue.shown().is_some(), "law 2");
+        assert!(!does_any_wait || self.queue.changes().next().is_some(), "law 2");
     }
 
     /// Describes all that later events depend on.
