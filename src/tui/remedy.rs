@@ -111,7 +111,7 @@ impl<'a> Context<'a> {
     /// Returns true if another machine may be bringing this droplet back. While `power-on` or `attach`
     /// has the lock, it marks no droplet, so that lock counts for every droplet that does not serve.
     fn may_be_worked_on_elsewhere(&self, id: DropletId) -> bool {
-        let Some(observation) = &self.cluster.observation else { return false };
+        let Some(observation) = self.cluster.observation() else { return false };
         let Some(member) = observation.member(id) else { return false };
         // A series also holds the base droplet, so that hold only counts if the droplet does not serve.
         let mut holds = Reservation::of_droplet(&member.droplet, &self.cluster.spec);
@@ -132,7 +132,7 @@ impl<'a> Context<'a> {
 
     /// Says what the key that replaces a clone would do to this one.
     pub(super) fn replace_verb(&self, id: DropletId) -> &'static str {
-        match &self.cluster.observation {
+        match self.cluster.observation() {
             Some(observation) if is_spare(id, observation, &self.cluster.policy) => "delete",
             _ => "replace",
         }
@@ -179,7 +179,7 @@ impl<'a> Context<'a> {
 
     /// Returns true while the key would roll back the same version as this command.
     fn is_rollback_of_key(&self, line: &str) -> bool {
-        let of_key = self.cluster.observation.as_deref().and_then(lasting_rollback_command);
+        let of_key = self.cluster.observation().and_then(lasting_rollback_command);
         self.cluster.release_after_snapshot().is_none() && of_key.as_deref() == Some(line)
     }
 
@@ -204,7 +204,7 @@ impl<'a> Context<'a> {
     /// Returns a droplet that a person can select by its name.
     fn unambiguous_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
         let droplet = self.current_droplet(id)?;
-        let members = &self.cluster.observation.as_ref()?.members;
+        let members = &self.cluster.observation()?.members;
         let has_namesake = droplet.shares_name(members.iter().map(|member| &member.droplet));
         if has_namesake { None } else { Some(droplet) }
     }

@@ -231,7 +231,7 @@ impl<'a> Context<'a> {
 
     /// Returns a droplet of the cluster. In the past, it may have been removed since.
     pub fn member(&self, id: DropletId) -> Option<&'a Member> {
-        if let Some(member) = self.cluster.observation.as_ref()?.member(id) {
+        if let Some(member) = self.cluster.observation()?.member(id) {
             return Some(member);
         }
         let track = self.past()?.timeline.tracks.get(&id)?;
@@ -239,12 +239,12 @@ impl<'a> Context<'a> {
     }
 
     pub(super) fn is_releasing(&self) -> bool {
-        self.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some())
+        self.cluster.observation().is_some_and(|seen| seen.releasing.is_some())
     }
 
     /// Returns a droplet of the cluster, if it still exists.
     pub(super) fn current_droplet(&self, id: DropletId) -> Option<&'a Droplet> {
-        self.cluster.observation.as_ref()?.droplet(id)
+        self.cluster.observation()?.droplet(id)
     }
 
     /// Returns the final logs of a droplet that no longer exists.
@@ -274,7 +274,7 @@ impl<'a> Context<'a> {
 
     /// Starts a sentence. A name at its beginning stays as it is.
     pub fn sentence(&self, text: &str) -> String {
-        start_sentence(text, self.cluster.observation.as_deref())
+        start_sentence(text, self.cluster.observation())
     }
 
     pub(crate) fn time_since(&self, at: Instant) -> Duration {

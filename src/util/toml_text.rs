@@ -85,18 +85,17 @@ fn push_curly_string(normal: &mut String, text: &str, close: char, typed: char) 
 
 /// Where a setting is in a text.
 pub struct Entry {
-    pub key: Range<usize>,
     pub value: Range<usize>,
 }
 
 /// Finds a top-level setting, which comes before the first table.
 pub fn find_top_entry(text: &str, name: &str) -> Option<Entry> {
     let root = DeTable::parse(text).ok()?.into_inner();
-    let (key, value) = root.iter().find(|(key, _)| key.get_ref() == name)?;
+    let (_, value) = root.iter().find(|(key, _)| key.get_ref() == name)?;
     if value.get_ref().is_table() {
         return None;
     }
-    Some(Entry { key: key.span(), value: value.span() })
+    Some(Entry { value: value.span() })
 }
 
 /// Returns where a key was defined first, if the error at this span is its second definition.

@@ -497,7 +497,7 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
             visit.screen.expect_absent("no metrics");
             visit.press(KeyCode::PageDown);
             let state = Arc::clone(&service.state.borrow());
-            assert_eq!(state.clusters[0].observation.as_ref().unwrap().problems, []);
+            assert_eq!(state.clusters[0].observation().unwrap().problems, []);
         }
         let (own, all) = (visit.calls(), visit.world.with(|world| world.log().to_vec()));
         let (hour, minute) = (most_within(&all, MINUTE * 60), most_within(&all, MINUTE));

@@ -32,7 +32,7 @@ async fn record() -> Vec<(Screens, (f64, usize))> {
     for _ in 0..FRAMES {
         tokio::time::sleep(TIME_BETWEEN_FRAMES).await;
         let state = Arc::clone(&worker.state.borrow());
-        let count = state.clusters[0].observation.as_ref().unwrap().serving().count();
+        let count = state.clusters[0].observation().unwrap().serving().count();
         let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value
             * count as f64;
         let screens = BACKGROUNDS.each_ref().map(|page| {

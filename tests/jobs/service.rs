@@ -96,8 +96,8 @@ async fn nothing_is_removed_until_every_droplet_has_a_result() {
     // Scaling down is due at once.
     Arc::make_mut(&mut bench.policy).max = 2;
     let (started_at, mut service) = (Instant::now(), serve(&bench, MINUTE * 4));
-    let first = until(&mut service, |cluster| cluster.decision.is_some()).await;
-    assert!(first.decision.unwrap().change() == 1 && started_at.elapsed() < MINUTE);
+    let first = until(&mut service, |cluster| cluster.decision().is_some()).await;
+    assert!(first.decision().unwrap().change() == 1 && started_at.elapsed() < MINUTE);
     until(&mut service, has_logged("Scale-down started")).await;
     assert!(started_at.elapsed() >= MINUTE * 4);
 }
@@ -108,8 +108,7 @@ async fn a_removal_does_not_rely_on_an_earlier_result_of_a_slow_check() {
     let mut service = serve(&bench, MINUTE);
     let is_healthy = |cluster: &ClusterState| {
         cluster
-            .observation
-            .as_ref()
+            .observation()
             .is_some_and(|seen| seen.members.iter().all(|it| it.health == Health::Healthy))
     };
     until(&mut service, is_healthy).await;
@@ -182,7 +181,7 @@ async fn a_slow_check_that_cannot_run_is_reported_until_it_runs() {
     let cloud = SimulatedCloud::new(bench.world.clone(), Arc::new(bench.clock));
     let mut service = serve_on(Arc::new(cloud.with_hooks(hooks.clone())), &bench);
     let is_reported = |cluster: &ClusterState| {
-        let mut problems = cluster.observation.iter().flat_map(|seen| &seen.problems);
+        let mut problems = cluster.observation().into_iter().flat_map(|seen| &seen.problems);
         problems.any(|problem| matches!(problem, Problem::CheckCannotRun { .. }))
     };
 

@@ -55,7 +55,7 @@ impl RecordedCluster {
     ) -> Self {
         let mut state = Fixture::new(droplets).build().clusters.remove(0);
         state.events = Arc::default();
-        let mut members = state.observation.as_ref().unwrap().members.clone();
+        let mut members = state.observation().unwrap().members.clone();
         for member in &mut members {
             member.droplet.created_at = time(second - HOUR_S);
         }
@@ -105,7 +105,7 @@ impl RecordedCluster {
     }
 
     fn refresh(&mut self) {
-        let seen = Arc::make_mut(self.state.observation.as_mut().unwrap());
+        let seen = Arc::make_mut(&mut self.state.evaluation.as_mut().unwrap().observation);
         (seen.at, seen.members) = (time(self.second), self.members.clone());
         self.sampled = self.members.iter().take(self.max_sampled).cloned().map(Arc::new).collect();
         self.state.next_refresh = Some(time(self.second + 30));

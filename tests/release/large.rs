@@ -206,7 +206,7 @@ async fn release_new_snapshot(bench: &Bench) -> (Handle, Screen) {
 async fn the_interface_continues_with_its_snapshot_if_the_last_place_was_taken() {
     let bench = cluster(1, "snapshot.time = '10m'");
     let (handle, _) = release_new_snapshot(&bench).await;
-    let at = handle.state.borrow().clusters[0].observation.as_ref().unwrap().at;
+    let at = handle.state.borrow().clusters[0].observation().unwrap().at;
     let limits =
         dropscale::cluster::TemporaryLimits { at, until: at + MINUTE * 60, min: 1, max: 3 };
     let operation = Operation::requested(Change::Limit(Some(limits)));

@@ -361,7 +361,7 @@ async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
     let worker = super::large::worker(&bench, true);
     let problems = || {
         worker.state.borrow().clusters[0]
-            .findings
+            .findings()
             .iter()
             .map(|f| f.text() + "\n")
             .collect::<String>()

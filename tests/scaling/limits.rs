@@ -108,8 +108,7 @@ async fn the_service_scales_up_soon_after_the_account_has_room_again() {
         let mut bench = Bench::new("account.droplet_limit = 3\nothers.droplets = 1");
         bench.configure().min = 4;
         let service = crate::release::large::worker(&bench, true);
-        let refusals =
-            || service.state.borrow().clusters[0].decision.as_ref().unwrap().blocked_by.clone();
+        let refusals = || service.state.borrow().clusters[0].decision().unwrap().blocked_by.clone();
         sleep(Duration::from_secs(300)).await;
         assert_eq!((refusals(), bench.creates()), (vec![Refusal::DropletLimit { limit: 3 }], 0));
         bench.world.with(make_room);

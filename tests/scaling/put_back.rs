@@ -31,7 +31,7 @@ impl<'a> Terminal<'a> {
         let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(0xfeed)));
         let control_loop = start(bench.cloud(TERMINAL), Arc::new(Processes), setup);
         let mut terminal = Self { bench, control_loop };
-        terminal.wait_until(|cluster| cluster.observation.is_some()).await;
+        terminal.wait_until(|cluster| cluster.observation().is_some()).await;
 
         let change = Change::Down(Selection::Droplets(terminal.ids(names)));
         let resize = Resize { count: bench.count() - names.len(), change, keep: None };

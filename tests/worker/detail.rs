@@ -14,7 +14,7 @@ use super::{Stage, count, is_task_crash};
 #[tokio::test(start_paused = true)]
 async fn details_are_fetched_for_the_inspected_droplet() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     stage.send(Command::Inspect { cluster: 0, droplet: Some(base) }).await;
     let detail = stage.until("fetched", |c| c.detail.is_some()).await.detail.unwrap();
@@ -45,7 +45,7 @@ async fn details_are_fetched_for_the_inspected_droplet() {
 #[tokio::test(start_paused = true)]
 async fn details_are_updated_again_after_a_crash() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     stage.send(Command::Inspect { cluster: 0, droplet: Some(base) }).await;
     let first = stage.until("fetched", |c| c.detail.is_some()).await.detail.unwrap();
@@ -69,7 +69,7 @@ async fn details_follow_the_range() {
         let spec = Arc::make_mut(&mut setup.clusters[0].spec);
         spec.timing.metrics_step = Duration::from_secs(120);
     });
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     stage.send(Command::Inspect { cluster: 0, droplet: Some(base) }).await;
     let is_of = |c: &ClusterState, range| {
@@ -100,7 +100,7 @@ async fn readings(stage: &mut Stage, within: Duration) -> Vec<Timestamp> {
 #[tokio::test(start_paused = true)]
 async fn details_are_updated_while_a_droplet_is_inspected() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     let inspect = |droplet| Command::Inspect { cluster: 0, droplet };
     stage.send(inspect(Some(base))).await;
@@ -118,7 +118,7 @@ async fn details_are_updated_while_a_droplet_is_inspected() {
 #[tokio::test(start_paused = true)]
 async fn details_that_cannot_be_updated_are_kept() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     stage.send(Command::Inspect { cluster: 0, droplet: Some(base) }).await;
     let first = stage.until("fetched", |c| c.detail.is_some()).await.detail.unwrap();

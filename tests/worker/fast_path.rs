@@ -170,7 +170,7 @@ async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
     stage.multiply_load(2.0);
     stage.time_until(5, true).await;
     sleep(MINUTE * 4).await;
-    let findings = stage.cluster().findings;
+    let findings = stage.cluster().findings().to_vec();
     assert!(
         findings.iter().any(|finding| finding.text().contains("web004: no response")),
         "{findings:#?}"
@@ -202,7 +202,7 @@ async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
     assert!(
         stage
             .cluster()
-            .findings
+            .findings()
             .iter()
             .any(|finding| finding.text().contains("the fast path cannot read enough droplets"))
     );

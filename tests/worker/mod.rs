@@ -106,7 +106,7 @@ impl Stage {
 
     /// Stops this worker while it scales up, and starts another one.
     async fn interrupted_by(mut self, next: ClusterSetup) -> Self {
-        self.until("refreshed", |c| c.observation.is_some()).await;
+        self.until("refreshed", |c| c.observation().is_some()).await;
         self.send(run(0, Change::Up(1))).await;
         self.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some()))
             .await;
@@ -172,7 +172,7 @@ impl Stage {
 }
 
 fn serving(cluster: &ClusterState) -> usize {
-    cluster.observation.as_ref().map_or(0, |observation| observation.serving().count())
+    cluster.observation().map_or(0, |observation| observation.serving().count())
 }
 
 fn is_running(cluster: &ClusterState) -> bool {
@@ -220,7 +220,7 @@ fn is_failing(cluster: &ClusterState) -> bool {
 #[tokio::test(start_paused = true)]
 async fn auto_scales_up_under_load_and_down_after_it() {
     let mut stage = Stage::new(true);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     stage.world.with(|world| world.scale_load(3.0));
     let busy = stage.until("two serve", |c| serving(c) >= 2 && !is_running(c)).await;
     assert!(started(&busy, Kind::Up) >= 1, "{:?}", busy.events);
@@ -228,7 +228,7 @@ async fn auto_scales_up_under_load_and_down_after_it() {
     assert!(!busy.history.cluster.is_empty() && !busy.history.serving.is_empty());
     stage.world.with(|world| world.scale_load(0.1));
     let calm = stage
-        .until("one serves", |c| serving(c) == 1 && c.observation.as_ref().unwrap().count() == 1)
+        .until("one serves", |c| serving(c) == 1 && c.observation().unwrap().count() == 1)
         .await;
     assert!(started(&calm, Kind::Down) >= 1, "{:?}", calm.events);
     let is_foreign = |event: &EventKind| {
@@ -246,7 +246,7 @@ async fn a_target_adds_several_droplets_at_once() {
         (policy.targets, policy.max) = ([(Metric::Cpu, 30.0)].into(), 5);
         setup.clusters = vec![tracking];
     });
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     stage.world.with(|world| world.scale_load(3.0));
     let busy = stage.until("five serve", |c| serving(c) == 5 && !is_running(c)).await;
     assert!(started(&busy, Kind::Up) <= 2, "{:?}", busy.events);
@@ -255,8 +255,8 @@ async fn a_target_adds_several_droplets_at_once() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_scaled_during_a_pause() {
     let mut stage = Stage::new(true);
-    let refreshed = stage.until("refreshed", |c| c.observation.is_some()).await;
-    let until = refreshed.observation.unwrap().at + Duration::from_secs(120);
+    let refreshed = stage.until("refreshed", |c| c.observation().is_some()).await;
+    let until = refreshed.observation().unwrap().at + Duration::from_secs(120);
     let (base, pause) = (stage.droplets()[0], Pause { until }.tag("web"));
     stage.world.with(|world| {
         world.create_tag(&pause).unwrap();
@@ -267,23 +267,20 @@ async fn nothing_is_scaled_during_a_pause() {
     assert_eq!(stage.changes(), Vec::<String>::new());
     stage.until("two serve", |c| serving(c) >= 2 && !is_running(c)).await;
     stage
-        .until("the tag is deleted", |c| {
-            c.observation.as_ref().is_some_and(|seen| seen.pauses.is_empty())
-        })
+        .until("the tag is deleted", |c| c.observation().is_some_and(|seen| seen.pauses.is_empty()))
         .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn other_machines_learn_that_autoscaling_was_turned_off() {
     let mut stage = Stage::new(true);
-    let is_on =
-        |c: &ClusterState| c.observation.as_ref().and_then(|seen| seen.scaled_by()).is_some();
+    let is_on = |c: &ClusterState| c.observation().and_then(|seen| seen.scaled_by()).is_some();
     stage.until("it is seen", is_on).await;
     stage.send(Command::Auto { cluster: 0, on: false }).await;
     let stopped = stage
-        .until("it has stopped", |c| c.observation.as_ref().is_some_and(|s| !s.presences[0].is_on))
+        .until("it has stopped", |c| c.observation().is_some_and(|s| !s.presences[0].is_on))
         .await;
-    let texts: Vec<String> = stopped.findings.iter().map(Finding::text).collect();
+    let texts: Vec<String> = stopped.findings().iter().map(Finding::text).collect();
     assert!(
         texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since")),
         "{texts:?}"
@@ -303,16 +300,21 @@ async fn without_autoscaling_a_recommendation_is_reported_once_and_nothing_chang
 #[tokio::test(start_paused = true)]
 async fn an_outage_keeps_the_last_data_and_is_reported_once() {
     let mut stage = Stage::new(false);
-    let before = stage.until("refreshed", |c| c.observation.is_some()).await.observation.unwrap();
+    let before = stage
+        .until("refreshed", |c| c.observation().is_some())
+        .await
+        .evaluation
+        .unwrap()
+        .observation;
     stage.world.with(|world| world.set_outage(true));
     let failing = stage.until("failing", is_failing).await;
-    let kept = failing.observation.unwrap();
+    let kept = failing.observation().unwrap();
     assert!(kept.count() == 1 && kept.at >= before.at);
     let refreshes = stage.refreshes();
     sleep(Duration::from_secs(100)).await;
     let later = stage.cluster();
     assert_eq!(
-        later.observation.as_ref().map(|observation| observation.at),
+        later.observation().map(|observation| observation.at),
         Some(kept.at),
         "it keeps its age"
     );
@@ -334,7 +336,7 @@ async fn an_outage_keeps_the_last_data_and_is_reported_once() {
 #[ignore = "slow: .ci/run runs it"]
 async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log() {
     let mut stage = Stage::new(true);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let mut random = fastrand::Rng::with_seed(2);
     let mut fault = move || {
         if random.u8(..10) == 0 {
@@ -352,7 +354,7 @@ async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log
 #[tokio::test(start_paused = true)]
 async fn a_cluster_is_refreshed_less_often_until_it_is_shown() {
     let mut stage = Stage::with(|setup| setup.focus = Some(1));
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let before = stage.refreshes();
     sleep(Duration::from_secs(150)).await;
     let unfocused = stage.refreshes() - before;
@@ -375,7 +377,7 @@ async fn each_refresh_is_published_once_and_nothing_in_between() {
         calm.spec = Arc::new(spec);
         setup.clusters = vec![calm];
     });
-    stage.until("refreshed", |c| c.observation.is_some() && c.next_refresh.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some() && c.next_refresh.is_some()).await;
     sleep(Duration::from_secs(1)).await;
     let before = stage.now();
     sleep(Duration::from_secs(25)).await;
@@ -387,7 +389,7 @@ async fn each_refresh_is_published_once_and_nothing_in_between() {
 #[tokio::test(start_paused = true)]
 async fn a_problem_is_reported_once() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = stage.droplets()[0];
     stage.world.with(|world| world.power_off(base));
     let is_off = |event: &EventKind| matches!(event, EventKind::Finding { text, .. } if text.contains("is off"));
@@ -402,7 +404,7 @@ async fn a_problem_is_reported_once() {
 #[tokio::test(start_paused = true)]
 async fn a_crash_is_reported_and_the_cluster_is_refreshed_again() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let mut is_first = true;
     stage.world.with(|world| {
         world.inject(move |_| {
@@ -411,10 +413,10 @@ async fn a_crash_is_reported_and_the_cluster_is_refreshed_again() {
         });
     });
     let failed = stage.until("reported", |c| count(c, is_task_crash) == 1).await;
-    let kept = failed.observation.unwrap().at;
+    let kept = failed.observation().unwrap().at;
     stage
         .until("watched again", |c| {
-            c.observation.as_ref().is_some_and(|observation| observation.at > kept)
+            c.observation().is_some_and(|observation| observation.at > kept)
         })
         .await;
 }
@@ -482,7 +484,7 @@ async fn the_first_refresh_is_shown_before_unused_tags_are_searched() {
     stage.world.with(|world| {
         world.inject(|call| if call.path == "/v2/tags" { ApiFault::Hangs } else { ApiFault::None });
     });
-    let refreshed = stage.until("refreshed", |c| c.observation.is_some());
+    let refreshed = stage.until("refreshed", |c| c.observation().is_some());
     assert!(timeout(Duration::from_secs(5), refreshed).await.is_ok());
 }
 
@@ -492,12 +494,12 @@ async fn a_machine_that_stops_autoscaling_before_its_next_refresh_does_not_count
         let mut stage = Stage::with(|setup| {
             setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }];
         });
-        stage.until("refreshed", |c| c.observation.is_some()).await;
+        stage.until("refreshed", |c| c.observation().is_some()).await;
         sleep(delay).await;
         stage.send(Command::Auto { cluster: 0, on: false }).await;
         sleep(Duration::from_secs(60)).await;
         stage.send(Command::Refresh { cluster: 0 }).await;
         sleep(Duration::from_secs(5)).await;
-        assert_eq!(stage.cluster().observation.unwrap().scaled_by(), None, "after {delay:?}");
+        assert_eq!(stage.cluster().observation().unwrap().scaled_by(), None, "after {delay:?}");
     }
 }

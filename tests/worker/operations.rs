@@ -21,7 +21,7 @@ use crate::driving;
 #[tokio::test(start_paused = true)]
 async fn a_second_command_is_refused_while_an_operation_runs() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     stage.send(run(0, Change::Up(1))).await;
     stage.send(run(0, Change::Up(1))).await;
     let done = stage.until("done", |c| succeeded(c, Kind::Up) == 1).await;
@@ -35,7 +35,7 @@ async fn a_second_command_is_refused_while_an_operation_runs() {
 #[tokio::test(start_paused = true)]
 async fn the_cluster_is_refreshed_during_an_operation_and_its_phases_are_shown() {
     let mut stage = Stage::new(false);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     stage.send(run(0, Change::Up(1))).await;
     let mut phases = Vec::new();
     let mut counts = Vec::new();
@@ -48,9 +48,7 @@ async fn the_cluster_is_refreshed_during_an_operation_and_its_phases_are_shown()
                     .map(|p| p.phase)
                     .filter(|p| phases.last() != Some(p)),
             );
-            counts.extend(
-                is_running(c).then(|| c.observation.as_ref().map(|observation| observation.at)),
-            );
+            counts.extend(is_running(c).then(|| c.observation().map(|observation| observation.at)));
             operation.is_some_and(|operation| operation.outcome.is_some())
         })
         .await;
@@ -89,7 +87,7 @@ async fn stopping_releases_the_lock_and_the_next_run_finishes_the_operation() {
 #[tokio::test(start_paused = true)]
 async fn a_command_finishes_an_unfinished_operation_first() {
     let mut next = Stage::new(false).interrupted_by(cluster(false)).await;
-    next.until("refreshed", |c| c.observation.is_some()).await;
+    next.until("refreshed", |c| c.observation().is_some()).await;
     let before = next.changes().len();
     sleep(Duration::from_secs(20)).await;
     assert_eq!(next.changes().len(), before, "without autoscaling nothing changes");
@@ -102,7 +100,7 @@ async fn a_command_finishes_an_unfinished_operation_first() {
 #[tokio::test(start_paused = true)]
 async fn a_command_runs_although_another_controller_finishes_the_unfinished_operation() {
     let mut next = Stage::new(false).interrupted_by(rarely_polled()).await;
-    next.until("refreshed", |c| c.observation.is_some()).await;
+    next.until("refreshed", |c| c.observation().is_some()).await;
     let mut other =
         driving::start(Arc::clone(&next.cloud), Setup::new(vec![cluster(true)], nonces()));
     drop(other.state.wait_for(|state| is_recovered(&state.clusters[0])).await.unwrap());
@@ -116,8 +114,7 @@ async fn a_command_runs_although_another_controller_finishes_the_unfinished_oper
 async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
     for crashes_at in ["POST", "GET"] {
         let mut next = Stage::new(false).interrupted_by(cluster(false)).await;
-        next.until("created", |c| c.observation.as_ref().is_some_and(|seen| has_unfinished(seen)))
-            .await;
+        next.until("created", |c| c.observation().is_some_and(|seen| has_unfinished(seen))).await;
         next.send(run(0, Change::Up(1))).await;
         next.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some()))
             .await;
@@ -145,7 +142,7 @@ async fn a_requested_clone_serves_after_a_long_creation_without_autoscaling() {
     let mut slow = cluster(false);
     Arc::make_mut(&mut slow.spec).timing.boot = Duration::from_secs(3);
     let mut stage = Stage::with(|setup| setup.clusters = vec![slow]);
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     stage.send(run(0, Change::Up(1))).await;
     stage
         .until("left", |c| {
@@ -162,7 +159,7 @@ async fn read_only_refuses_every_command() {
         setup.read_only = true;
     });
     stage.world.with(|world| world.scale_load(3.0));
-    stage.until("refreshed", |c| c.observation.is_some()).await;
+    stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = DropletId(stage.droplets()[0]);
     for command in [
         run(0, Change::Up(1)),
@@ -200,8 +197,7 @@ async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops
         worker::start(cloud, Arc::new(Processes), Setup::new(vec![cluster(false)], nonces()));
     let base = |state: &Arc<worker::AppState>| {
         state.clusters[0]
-            .observation
-            .as_deref()
+            .observation()
             .filter(|seen| has_unfinished(seen))
             .and_then(|seen| seen.base)
     };
@@ -220,8 +216,8 @@ async fn a_confirmed_pause_survives_a_reload() {
     let (_, cloud) = world();
     let setup = Setup::new(vec![cluster(false)], nonces());
     let mut handle = worker::start(cloud, Arc::new(Processes), setup);
-    let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
-    let now = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
+    let read = handle.state.wait_for(|state| state.clusters[0].observation().is_some());
+    let now = read.await.unwrap().clusters[0].observation().unwrap().at;
 
     let pause = Pause { until: now + Duration::from_secs(3600) };
     let operation = scaling::Operation::requested(scaling::Change::Pause(Some(pause)));
@@ -231,7 +227,7 @@ async fn a_confirmed_pause_survives_a_reload() {
     sleep(Duration::from_secs(60)).await;
 
     let cluster = handle.state.borrow().clusters[0].clone();
-    assert_eq!(cluster.observation.as_ref().unwrap().pauses.len(), 1);
+    assert_eq!(cluster.observation().unwrap().pauses.len(), 1);
     assert_eq!(count_in(&cluster, |event| matches!(event, EventKind::OperationEnded { .. })), 1);
 }
 
@@ -240,8 +236,8 @@ async fn a_pause_and_limits_are_written_although_the_stop_follows_at_once() {
     let (_, cloud) = world();
     let setup = Setup::new(vec![cluster(false)], nonces());
     let mut handle = worker::start(cloud, Arc::new(Processes), setup);
-    let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
-    let at = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
+    let read = handle.state.wait_for(|state| state.clusters[0].observation().is_some());
+    let at = read.await.unwrap().clusters[0].observation().unwrap().at;
 
     let until = at + Duration::from_secs(3600);
     let limits = TemporaryLimits { at, until, min: 2, max: 0 };

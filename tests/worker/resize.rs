@@ -31,7 +31,7 @@ impl Machine {
         Arc::make_mut(&mut cluster.policy).max = max;
         let setup = Setup::new(vec![cluster], nonces());
         let mut handle = start(Arc::clone(cloud), Arc::new(Processes), setup);
-        handle.state.wait_for(|state| state.clusters[0].observation.is_some()).await.unwrap();
+        handle.state.wait_for(|state| state.clusters[0].observation().is_some()).await.unwrap();
         Self(handle)
     }
 
@@ -184,7 +184,7 @@ async fn an_addition_counts_what_a_faster_machine_has_added_and_keeps_the_number
         other.0.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
         sleep(Duration::from_millis(200)).await;
 
-        let at = here.state().observation.unwrap().at;
+        let at = here.state().observation().unwrap().at;
         let until = at + Duration::from_secs(3600);
         let keep = Some(TemporaryLimits { at, until, min: 3, max: MAX });
         here.send(Some(Resize { count: 3, change: Change::Up(2), keep })).await;

@@ -148,7 +148,7 @@ fn sentences_of_waiting_changes() -> Vec<String> {
     let mut lines = Vec::new();
     for change in changes.into_iter().chain([replacement, deletion].map(WaitingChange::Replacement))
     {
-        let (verb, object) = change.action(state.clusters[0].observation.as_deref());
+        let (verb, object) = change.action(state.clusters[0].observation());
         let command = match change {
             WaitingChange::Operation(operation) => {
                 Command::Run { cluster: 0, operation: *operation }
@@ -195,7 +195,7 @@ fn quitting_during_a_health_check_leaves_nothing_unfinished() {
 #[test]
 fn a_removal_without_a_name_is_refused_with_the_clone_that_is_being_checked() {
     let cluster = Fixture::new(4).build().clusters.remove(0);
-    let mut seen = Arc::unwrap_or_clone(cluster.observation.unwrap());
+    let mut seen = cluster.observation().unwrap().clone();
     let reservation = Reservation::new(seen.at, Nonce::new(1), "laptop");
     seen.members[1].droplet.tags.push(reservation.tag(&cluster.spec.clone_prefix));
 

@@ -69,7 +69,7 @@ fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState
 
 /// Names the clones that are on their way after an operation of this program.
 fn describe_arrivals(cluster: &ClusterState, state: &AppState) -> Option<String> {
-    let clones: Vec<&Member> = cluster.observation.as_ref()?.on_their_way().collect();
+    let clones: Vec<&Member> = cluster.observation()?.on_their_way().collect();
     if clones.is_empty() || cluster.operation.is_none() {
         return None;
     }

@@ -60,13 +60,13 @@ impl Running {
 
     /// Returns true if the last successful refresh is recent.
     pub fn is_current(&self, cluster: &ClusterState, now: Timestamp) -> bool {
-        cluster.observation.as_ref().is_some_and(|seen| elapsed(seen.at, now) < self.outdated_after)
+        cluster.observation().is_some_and(|seen| elapsed(seen.at, now) < self.outdated_after)
     }
 
     fn summary(&self) -> String {
         let name = self.name();
         let state = self.state();
-        match (&state.clusters[0].connection, &state.clusters[0].observation) {
+        match (&state.clusters[0].connection, state.clusters[0].observation()) {
             (ConnectionState::Live, Some(seen)) => {
                 format!("{name}: {} of {} serving", seen.serving().count(), seen.count())
             }

@@ -59,7 +59,7 @@ pub fn certificate_problems(config: &Config, reviews: &watch::Receiver<Reviews>)
 fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
     match &cluster.connection {
         ConnectionState::Failing { retry_at, .. } => Some(*retry_at),
-        _ => cluster.observation.as_ref().map(|observation| observation.at),
+        _ => cluster.observation().map(|observation| observation.at),
     }
 }
 

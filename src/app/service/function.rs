@@ -121,7 +121,7 @@ impl Function {
         let state = self.visible_state(running, is_trusted)?;
         let config =
             if is_trusted { &running.config } else { &Arc::new(redact::config(&running.config)) };
-        let observation = state.clusters[0].observation.as_ref().ok_or(documents::NOT_READ)?;
+        let observation = state.clusters[0].observation().ok_or(documents::NOT_READ)?;
         let droplets = self.droplets(running).await?;
         Ok(info(config, &self.token_origin, observation, &droplets))
     }
@@ -220,10 +220,11 @@ async fn wait_for_arrival(running: &Running, mut addition: OperationState) -> Va
     let clones = addition.on_their_way();
     let mut states = running.handle.state.clone();
     while states.changed().await.is_ok() {
-        let Some(observation) = states.borrow().clusters[0].observation.clone() else { continue };
+        let state = Arc::clone(&states.borrow());
+        let Some(observation) = state.clusters[0].observation() else { continue };
         let is_current = addition.ended_at.is_none_or(|at| observation.at >= at);
         if is_current && clones.iter().all(|id| observation.arrival(*id) != Arrival::Pending) {
-            addition.conclude_addition(Vec::new(), &observation);
+            addition.conclude_addition(Vec::new(), observation);
             return operation(&addition);
         }
     }

@@ -17,7 +17,7 @@ pub async fn headline(
     cluster: &ClusterState,
     since: Timestamp,
 ) -> Option<String> {
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let now = observation.at;
     let folder = recorder.state_folder().to_owned();
     let key = recorder.key(&cluster.spec.name, observation.account_id.as_deref());

@@ -61,9 +61,7 @@ const ALWAYS: [Family<ClusterState>; 4] = [
     family(
         "dropscale_last_refresh_timestamp_seconds",
         "The time of the last successful refresh.",
-        |cluster| {
-            known(cluster.observation.as_ref().map(|seen| seen.at.as_millisecond() as f64 / 1000.0))
-        },
+        |cluster| known(cluster.observation().map(|seen| seen.at.as_millisecond() as f64 / 1000.0)),
     ),
     family(
         "dropscale_autoscaling_enabled",
@@ -86,7 +84,7 @@ const CURRENT: [Family<ClusterState>; 18] = [
         seen(cluster, |seen| seen.serving().count() as f64)
     }),
     family("dropscale_droplets_desired", "Droplets that should serve requests.", |cluster| {
-        known(cluster.decision.as_ref().map(|decision| decision.desired as f64))
+        known(cluster.decision().map(|decision| decision.desired as f64))
     }),
     family("dropscale_droplets_min", "The minimum that applies now.", |cluster| {
         one(cluster.policy.min as f64)
@@ -194,20 +192,20 @@ fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
 }
 
 fn limit_reached(cluster: &ClusterState) -> Vec<LabelledValue> {
-    let Some(decision) = &cluster.decision else { return Vec::new() };
+    let Some(decision) = cluster.decision() else { return Vec::new() };
     let is_reached = decision.blocked_by.iter().any(Refusal::is_lack_of_room);
     one(is_reached.into())
 }
 
 fn monthly_cost(cluster: &ClusterState) -> Vec<LabelledValue> {
-    match cluster.observation.as_deref().map(Observation::cost) {
+    match cluster.observation().map(Observation::cost) {
         Some(cost) if cost.unknown == 0 => one(cost.monthly),
         _ => Vec::new(),
     }
 }
 
 fn custom_metrics(cluster: &ClusterState) -> Vec<LabelledValue> {
-    let Some(observation) = &cluster.observation else { return Vec::new() };
+    let Some(observation) = cluster.observation() else { return Vec::new() };
     observation
         .cluster_readings
         .iter()
@@ -220,7 +218,7 @@ fn custom_metrics(cluster: &ClusterState) -> Vec<LabelledValue> {
 }
 
 fn fullest_disk(cluster: &ClusterState) -> Vec<LabelledValue> {
-    let fullest = cluster.observation.as_deref().and_then(Observation::fullest_disk);
+    let fullest = cluster.observation().and_then(Observation::fullest_disk);
     known(fullest.map(|(_, percent)| percent / 100.0))
 }
 
@@ -236,12 +234,12 @@ fn known(value: Option<f64>) -> Vec<LabelledValue> {
 }
 
 fn seen(cluster: &ClusterState, value: fn(&Observation) -> f64) -> Vec<LabelledValue> {
-    known(cluster.observation.as_deref().map(value))
+    known(cluster.observation().map(value))
 }
 
 /// The mean of a metric over the cluster, converted to the base unit.
 fn mean(cluster: &ClusterState, metric: Metric, factor: f64) -> Vec<LabelledValue> {
-    let reading = cluster.observation.as_ref().and_then(|seen| seen.cluster_reading(metric));
+    let reading = cluster.observation().and_then(|seen| seen.cluster_reading(metric));
     known(reading.map(|(reading, _)| reading.value * factor))
 }
 
@@ -355,8 +353,9 @@ mod tests {
         for (load, expected) in [(0.46, 0), (0.95, 1)] {
             let mut cluster = Fixture::new(3).load(load).build().clusters.remove(0);
             Arc::make_mut(&mut cluster.policy).max_monthly_cost = Some(20);
-            let observation = cluster.observation.as_ref().unwrap();
-            cluster.decision = Some(decide(observation, &cluster.spec, &cluster.policy).into());
+            let observation = cluster.observation().unwrap();
+            cluster.evaluation.as_mut().unwrap().decision =
+                decide(observation, &cluster.spec, &cluster.policy).into();
 
             let page = render(None, &[&cluster], &[current(&cluster)]);
             let line = format!("\ndropscale_limit_reached{{cluster=\"web\"}} {expected}\n");
@@ -368,7 +367,7 @@ mod tests {
     fn problems_include_certificates_and_notices() {
         let mut cluster = Fixture::new(3).findings().build().clusters.remove(0);
         Arc::make_mut(&mut cluster.policy).scale_up.insert(Metric::Requests, 50.0);
-        let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let observation = Arc::make_mut(&mut cluster.evaluation.as_mut().unwrap().observation);
         observation.load_balancer.as_mut().unwrap().forwards_http = false;
         cluster.assess();
         let certificate = Notice::about_certificate(Level::Warning, String::new(), "");
@@ -400,7 +399,9 @@ mod tests {
         let page = render(Some(&state.usage), &[cluster], &[current(cluster)]);
         assert!(page.contains("\ndropscale_droplets_serving{cluster=\"web\"} 3\n"), "{page}");
         let mut unknown = cluster.clone();
-        Arc::make_mut(unknown.observation.as_mut().unwrap()).cluster_readings.clear();
+        Arc::make_mut(&mut unknown.evaluation.as_mut().unwrap().observation)
+            .cluster_readings
+            .clear();
         let page = render(None, &[&unknown], &[current(&unknown)]);
         assert!(!page.contains("dropscale_requests_per_second"), "{page}");
         let page = render(None, &[cluster], &[]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::config::Config;
 use crate::control::worker::{AppState, Evaluation};
-use crate::model::cluster::{LogSource, Observation, Problem};
+use crate::model::cluster::{LogSource, Problem};
 use crate::model::findings::FindingKind;
 
 /// Returns the configuration without the text of `logs.command` among its settings.
@@ -25,9 +25,6 @@ pub fn config(config: &Config) -> Config {
 pub fn state(state: &AppState) -> AppState {
     let mut state = state.clone();
     for cluster in &mut state.clusters {
-        if let Some(observation) = &mut cluster.observation {
-            redact_observation(observation);
-        }
         if let Some(evaluation) = &mut cluster.evaluation {
             redact_evaluation(evaluation);
         }
@@ -36,7 +33,9 @@ pub fn state(state: &AppState) -> AppState {
 }
 
 fn redact_evaluation(evaluation: &mut Evaluation) {
-    redact_observation(&mut evaluation.observation);
+    for problem in &mut Arc::make_mut(&mut evaluation.observation).problems {
+        redact_problem(problem);
+    }
 
     let mut findings = evaluation.findings.to_vec();
     for finding in &mut findings {
@@ -46,12 +45,6 @@ fn redact_evaluation(evaluation: &mut Evaluation) {
     }
     evaluation.problems = Arc::new(evaluation.problems.with_findings(&findings));
     evaluation.findings = Arc::new(findings);
-}
-
-fn redact_observation(observation: &mut Arc<Observation>) {
-    for problem in &mut Arc::make_mut(observation).problems {
-        redact_problem(problem);
-    }
 }
 
 fn redact_problem(problem: &mut Problem) {

@@ -61,7 +61,7 @@ pub fn record_live(
 
             let state = Arc::clone(&states.borrow());
             let Some(cluster) = state.clusters.first() else { continue };
-            let Some(observation) = &cluster.observation else { continue };
+            let Some(observation) = cluster.observation() else { continue };
             if !reloaded.policy(&cluster.spec, &cluster.policy).records {
                 reading = None;
                 anomalies.send_replace(Vec::new());
@@ -169,7 +169,7 @@ impl LiveRecorder {
         let density = self.update_density(now, has_new_anomaly || has_important_event);
         self.add_samples(now, density, &mut entries);
 
-        let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
+        let account = cluster.observation().and_then(|seen| seen.account_id.as_deref());
         recorder.append(recorder.key(&cluster.spec.name, account), now, entries);
     }
 

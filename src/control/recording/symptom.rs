@@ -69,7 +69,7 @@ impl Symptom {
 /// older recordings have, too.
 pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let mut sightings = Vec::new();
-    for finding in cluster.findings.iter() {
+    for finding in cluster.findings().iter() {
         let symptom = match finding.kind {
             FindingKind::Off => Symptom::Off,
             FindingKind::DiskFull { .. } => Symptom::DiskFull,
@@ -79,7 +79,7 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
         sightings.push(Sighting { droplet: finding.droplet.map(|id| id.0), symptom });
     }
 
-    let Some(decision) = &cluster.decision else { return sightings };
+    let Some(decision) = cluster.decision() else { return sightings };
     sightings.extend(cluster.evaluation.as_ref().and_then(|it| diagnosed(&it.diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {

@@ -63,7 +63,7 @@ pub struct StateRecorder {
 impl StateRecorder {
     /// Records what is new. Events wait for the first refresh, which tells the account.
     pub fn record(&mut self, cluster: &ClusterState, recorder: &Recorder) {
-        let Some(observation) = cluster.observation.as_deref() else { return };
+        let Some(observation) = cluster.observation() else { return };
         self.start_over_after_loss(recorder);
 
         let mut entries = Entries::new();

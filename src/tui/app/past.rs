@@ -38,7 +38,7 @@ impl App {
         let settings = &self.shared.settings;
         ReplayRequest {
             cluster: settings.cluster,
-            is_observed: self.latest.cluster(settings.cluster).observation.is_some(),
+            is_observed: self.latest.cluster(settings.cluster).observation().is_some(),
             range: settings.range,
             moment: moment.map(jiff::Timestamp::as_second),
         }

@@ -206,7 +206,7 @@ impl App {
     /// Passes logs to their page.
     pub fn add_logs(&mut self, batch: LogBatch) {
         let cluster = self.page_context().cluster;
-        let rules = LineRules::new(&cluster.spec.logs, cluster.observation.as_deref());
+        let rules = LineRules::new(&cluster.spec.logs, cluster.observation());
         for part in ParsedBatch::parts(batch, rules) {
             self.add_parsed_logs(part);
         }

@@ -103,7 +103,7 @@ impl App {
     /// Returns the droplet for a key while the person has chosen none: the one that the key has
     /// disturbed before, or else the oldest that serves. The base droplet comes last.
     fn default_victim(&self, action: KeyAction) -> Option<DropletId> {
-        let observation = self.page_context().cluster.observation.as_deref()?;
+        let observation = self.page_context().cluster.observation()?;
         let is_disturbed = |id: &DropletId| match action {
             KeyAction::FailRequests => self.demo.failing.contains(id),
             KeyAction::Runaway => self.demo.runaways.contains(id),
@@ -173,7 +173,7 @@ fn send_with_toast(command: DemoCommand, text: String) -> Vec<Effect> {
 /// Releases a version that is not in use.
 fn release(context: &Context, works: bool) -> Vec<Effect> {
     const STILL_READING: &str = "The cluster is still being read";
-    let Some(observation) = context.cluster.observation.as_deref() else {
+    let Some(observation) = context.cluster.observation() else {
         return vec![Effect::info(STILL_READING)];
     };
     let Ok(in_use) = observation.version_in_use(&context.cluster.spec) else {

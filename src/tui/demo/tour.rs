@@ -78,7 +78,7 @@ impl Demo {
         if !may_invite {
             return None;
         }
-        let observation = cluster.observation.as_deref()?;
+        let observation = cluster.observation()?;
         let started_at = *self.tour.started_at.get_or_insert(context.now);
 
         if let Some(failing) =

@@ -89,7 +89,7 @@ async fn feed(
         let state = Arc::clone(&state.borrow_and_update());
         let request = request.borrow_and_update().clone();
         let cluster = state.cluster(request.cluster);
-        if let Some(observation) = &cluster.observation {
+        if let Some(observation) = cluster.observation() {
             let outliers = Outliers::of(observation, &cluster.policy);
             sampler.set_members(&observation.members, &request.urgent, &outliers);
         }

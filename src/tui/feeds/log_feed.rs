@@ -55,7 +55,7 @@ async fn feed(
                 if let Some(droplets) = choose_droplets(&state, &request) {
                     collector.set_droplets(&droplets);
                     let cluster = state.cluster(request.cluster);
-                    rules = LineRules::new(&request.query.source, cluster.observation.as_deref());
+                    rules = LineRules::new(&request.query.source, cluster.observation());
                     is_cluster_known = true;
                 }
             }
@@ -73,7 +73,7 @@ async fn feed(
 
 fn choose_droplets<'a>(state: &'a AppState, request: &LogRequest) -> Option<Vec<&'a Droplet>> {
     let cluster = state.cluster(request.cluster);
-    let observation = cluster.observation.as_deref()?;
+    let observation = cluster.observation()?;
     let outliers = Outliers::of(observation, &cluster.policy);
     let droplets =
         outliers.sickest_first(&observation.members).into_iter().map(|member| &member.droplet);

@@ -154,7 +154,7 @@ impl PastReader {
     fn read(&mut self, request: ReplayRequest, known: RecordedPast) -> Option<RecordedPast> {
         let state = Arc::clone(&self.state.borrow());
         let cluster = state.clusters.get(request.cluster)?;
-        let seen = cluster.observation.as_ref()?;
+        let seen = cluster.observation()?;
         let key = self.recorder.key(&cluster.spec.name, seen.account_id.as_deref());
         let now = seen.at.as_second();
         let range = request.range.max(MIN_RANGE);

@@ -445,7 +445,7 @@ fn extras(context: &Context, room: usize, demo_replaces_name: bool) -> Vec<Span<
     // The page of the account starts with its price.
     let is_account =
         context.cluster.group.as_ref().is_some_and(|group| group.id == GroupId::Account);
-    if !is_account && let Some(observation) = &context.cluster.observation {
+    if !is_account && let Some(observation) = context.cluster.observation() {
         let cost = monthly(&observation.cost());
         spans.push(Span::styled(format!(" droplets {cost}/mo "), theme.label));
     }

@@ -66,14 +66,14 @@ impl Action {
             return Self::busy(row);
         }
 
-        if cluster.observation.is_some()
+        if cluster.observation().is_some()
             && let Some(group) = &cluster.group
         {
             let mut row = Row::titled("Only watching", theme.label);
             row.add(Part::new(Priority::High, context.sentence(&group.describe())));
             return Self::calm(row);
         }
-        match cluster.decision.as_deref() {
+        match cluster.decision() {
             Some(decision) => outlook::describe(decision, viewpoint, lead),
             None => Self::calm(Row::new(Part::new(Priority::Always, describe_wait(context)))),
         }
@@ -167,7 +167,7 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
         return Some(row);
     }
 
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let activity = describe_release(context)?;
     let ReleaseProgress { step, text, .. } =
         ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
@@ -192,7 +192,7 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
     }
 
     // A release can wait for a droplet that only a person adds.
-    let outlook = cluster.decision.as_deref().map(|decision| Outlook::new(decision, context));
+    let outlook = cluster.decision().map(|decision| Outlook::new(decision, context));
     if context.harm().is_none()
         && let Some(key) = outlook.filter(|it| it.is_addition).and_then(|it| it.key)
     {

@@ -47,7 +47,7 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
         add_news(&mut row, &news.remove(index), viewpoint);
     } else if is_from_before_change(context) {
         row.add(Part::new(Priority::High, "This was measured before your change"));
-    } else if context.cluster.observation.as_ref().is_some_and(|it| it.members.is_empty()) {
+    } else if context.cluster.observation().is_some_and(|it| it.members.is_empty()) {
         row.add(Part::new(Priority::High, "The load balancer has no droplets"));
     } else if let Some(effect) = describe_search(harm) {
         row.add_right(viewpoint.key_of_logs(effect));

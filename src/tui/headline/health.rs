@@ -101,7 +101,7 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     }
     row.add(Part::new(Priority::Key, droplets));
     if status.level != Level::Done
-        && context.cluster.decision.as_ref().is_some_and(|it| it.wanted == ScalingAction::Up)
+        && context.cluster.decision().is_some_and(|it| it.wanted == ScalingAction::Up)
     {
         // Room for more traffic would contradict a title such as "Too few droplets".
         return row;
@@ -116,7 +116,7 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
 
 /// Returns true if the CPU usage was measured before droplets joined or left.
 fn is_of_other_count(serving: usize, context: &Context) -> bool {
-    let Some(observation) = &context.cluster.observation else { return false };
+    let Some(observation) = context.cluster.observation() else { return false };
     let newest = observation.history.iter().rfind(|it| it.values.contains_key(&Metric::Cpu));
     newest.is_some_and(|sample| (sample.serving - serving as f64).abs() >= 0.5)
 }

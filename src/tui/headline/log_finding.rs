@@ -49,7 +49,7 @@ impl Context<'_> {
     /// Returns the finding of the logs, for as long as it describes the present.
     pub(crate) fn log_finding(&self) -> Option<LogFinding> {
         let finding = self.last_log_finding.borrow().clone()?;
-        let observation = self.cluster.observation.as_ref()?;
+        let observation = self.cluster.observation()?;
         let is_fresh = finding.cluster == self.cluster.spec.name
             && elapsed(finding.at, self.now) <= finding.period;
         let is_attached = |id: &DropletId| observation.member(*id).is_some_and(|it| it.attached);

@@ -188,7 +188,7 @@ impl News {
 
     /// The reason stays after the rollback, which can end between two refreshes.
     fn of_rejection(context: &Context) -> Option<Self> {
-        let observation = context.cluster.observation.as_ref()?;
+        let observation = context.cluster.observation()?;
         let record = observation.release_record()?;
         let is_running = observation.releasing.is_some();
         let is_news = is_running || has_just_ended(observation, context);
@@ -241,7 +241,7 @@ fn is_being_resumed(problem: &Notice, cluster: &ClusterState) -> bool {
 }
 
 fn has_left_stuck_droplet(cluster: &ClusterState) -> bool {
-    let (Some(operation), Some(observation)) = (&cluster.operation, &cluster.observation) else {
+    let (Some(operation), Some(observation)) = (&cluster.operation, cluster.observation()) else {
         return false;
     };
     let stuck = observation.set_aside();

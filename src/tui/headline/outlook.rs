@@ -123,7 +123,7 @@ pub fn describe_reason(context: &Context) -> Option<String> {
         return if is_told { None } else { Some(context.sentence(&reason)) };
     }
 
-    let decision = context.cluster.decision.as_deref()?;
+    let decision = context.cluster.decision()?;
     let outlook = Outlook::new(decision, context);
     let mut sentences = vec![with_time(&outlook.reason, decision, context)];
     if !context.is_releasing() && outlook.obstacles.is_empty() {
@@ -174,7 +174,7 @@ impl Outlook {
         let cluster = context.cluster;
         if Autoscaling::of(cluster).is_on()
             && context.harm().is_none()
-            && let Some(observation) = &cluster.observation
+            && let Some(observation) = cluster.observation()
             && let Some(at) = decision.removal_if_quiet(observation, &cluster.spec, &cluster.policy)
         {
             let title = format!("Scaling down {} if it stays quiet", when(at, context));
@@ -227,7 +227,7 @@ impl Outlook {
 
 /// Returns the title for a steady cluster. While new droplets are starting, it names them.
 fn describe_rest(context: &Context) -> String {
-    match context.cluster.observation.as_ref().map_or(0, |seen| seen.on_their_way().count()) {
+    match context.cluster.observation().map_or(0, |seen| seen.on_their_way().count()) {
         0 => "No change".to_owned(),
         count => format!("Waiting for {}", plural(count, "new droplet")),
     }
@@ -254,7 +254,7 @@ fn describe_patience(decision: &Decision, context: &Context) -> Row {
         );
     }
 
-    let in_rotation = context.cluster.observation.as_ref().map_or(decision.current, |seen| {
+    let in_rotation = context.cluster.observation().map_or(decision.current, |seen| {
         seen.members.iter().filter(|member| member.is_in_rotation()).count()
     });
     let mut row =
@@ -327,7 +327,7 @@ fn is_beyond_cpu_target(rate: f64, decision: &Decision, context: &Context) -> bo
     const STEADY_SAMPLES: usize = 40;
     const RUSH_FACTOR: f64 = 1.3;
 
-    let Some(observation) = &context.cluster.observation else { return false };
+    let Some(observation) = context.cluster.observation() else { return false };
     let recent = last(observation.requests.samples(), STEADY_SAMPLES);
     let Some(now) = recent.last() else { return false };
     if recent.iter().all(|sample| sample.value < now.value * RUSH_FACTOR) {

@@ -26,7 +26,8 @@ pub fn describe(viewpoint: Viewpoint<'_>) -> Option<Row> {
             && member.role == Role::Clone
             && !context.is_worked_on(member.droplet.id)
     };
-    let clones: Vec<&Finding> = context.cluster.findings.iter().filter(is_waiting_clone).collect();
+    let clones: Vec<&Finding> =
+        context.cluster.findings().iter().filter(is_waiting_clone).collect();
     let selected = clones.iter().find(|clone| clone.droplet == viewpoint.selected);
     let clone = selected.or(clones.first())?;
 
@@ -64,7 +65,7 @@ fn describe_only_clone(clone: &Finding, context: &Context) -> String {
 /// the process that took the clone out knows the time.
 fn taken_out_at(clone: &Finding, context: &Context) -> Option<Timestamp> {
     let cluster = context.cluster;
-    let take_outs = cluster.observation.as_ref()?.take_outs(&cluster.spec);
+    let take_outs = cluster.observation()?.take_outs(&cluster.spec);
     if let Some(newest) = take_outs.iter().rfind(|take_out| !take_out.is_of_base) {
         return Some(newest.at);
     }

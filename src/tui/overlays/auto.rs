@@ -376,7 +376,7 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
     let mut lines = vec![explain(Choice::TurnOn, &text)];
     if is_paused(cluster) {
         lines.push(warning("it waits for the end of the pause", context));
-    } else if let Some(decision) = &cluster.decision
+    } else if let Some(decision) = cluster.decision()
         && decision.action != ScalingAction::NoChange
     {
         let change = decision.sentence(&context.cluster.explanation(decision));

@@ -42,7 +42,7 @@ pub struct LimitsDialog {
 }
 
 fn current(context: &Context) -> Option<TemporaryLimits> {
-    context.cluster.observation.as_ref()?.temporary_limits().copied()
+    context.cluster.observation()?.temporary_limits().copied()
 }
 
 impl LimitsDialog {
@@ -74,7 +74,7 @@ impl LimitsDialog {
     pub fn raising(context: &Context) -> Self {
         let policy = &context.cluster.policy;
         let mut count = policy.max + policy.max.div_ceil(2);
-        if let Some(observation) = &context.cluster.observation {
+        if let Some(observation) = context.cluster.observation() {
             let serving = observation.serving().count();
             let needed = LoadEstimate::of(observation, policy, serving).and_then(|it| it.needed);
             let idle = observation.count().saturating_sub(serving);

@@ -27,7 +27,7 @@ pub fn roll_back(context: &Context) -> Vec<Effect> {
         let operation = Operation::requested(Change::Deploy(waiting));
         return vec![Command::Run { cluster: context.settings.cluster, operation }.into()];
     }
-    match context.cluster.observation.as_deref().and_then(Deployment::undo) {
+    match context.cluster.observation().and_then(Deployment::undo) {
         Some(rollback) => choose_options(rollback, context.cluster),
         None => vec![Effect::info("There is no release to roll back")],
     }
@@ -40,7 +40,8 @@ fn confirm(deployment: Deployment) -> Vec<Effect> {
 /// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for
 /// confirmation.
 fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
-    let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else {
+    let ClusterState { spec, policy, .. } = cluster;
+    let Some(observation) = cluster.observation() else {
         return confirm(deployment);
     };
 
@@ -108,7 +109,7 @@ impl SnapshotList {
         let cluster = Arc::new(context.cluster.clone());
         let mut entries = Vec::new();
         let mut first_usable = 0;
-        if let Some(observation) = &cluster.observation {
+        if let Some(observation) = cluster.observation() {
             let snapshots = describe_snapshots(observation);
             let is_rejected = |image: &Image| observation.rejection(image.id).is_some();
             first_usable = snapshots.iter().take_while(|(image, _)| is_rejected(image)).count();
@@ -143,7 +144,7 @@ fn release_entry(
 }
 
 fn snapshots(context: &Context) -> Option<Arc<[Image]>> {
-    context.cluster.observation.as_ref().map(|observation| Arc::clone(&observation.snapshots))
+    context.cluster.observation().map(|observation| Arc::clone(&observation.snapshots))
 }
 
 impl View for SnapshotList {

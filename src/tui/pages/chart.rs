@@ -20,7 +20,7 @@ pub struct LargeChart {
 
 /// Returns the metric that asks for more droplets, or else the first one with a limit.
 pub fn first_metric(context: &Context) -> Metric {
-    let rules = context.cluster.decision.iter().flat_map(|decision| &decision.rules);
+    let rules = context.cluster.decision().into_iter().flat_map(|decision| &decision.rules);
     let busy = rules.filter(|rule| rule.vote == Vote::Up).map(|rule| rule.metric).next();
     busy.or_else(|| context.cluster.policy.metrics().next()).unwrap_or(Metric::Cpu)
 }

@@ -37,7 +37,7 @@ impl LoginPage {
             };
         }
 
-        let members = context.cluster.observation.iter().flat_map(|seen| &seen.members);
+        let members = context.cluster.observation().into_iter().flat_map(|seen| &seen.members);
         let running = members.filter(|member| check_running(&member.droplet).is_ok()).count();
         format!("Log in to {} over SSH?", plural(running, "droplet"))
     }

@@ -57,7 +57,8 @@ mod tests {
         let unread = FindingKind::Problem(Problem::SnapshotsUnread {
             error: "see `dropscale doctor`".to_owned(),
         });
-        state.clusters[0].findings = Arc::new(vec![Finding::for_cluster(unread)]);
+        state.clusters[0].evaluation.as_mut().unwrap().findings =
+            Arc::new(vec![Finding::for_cluster(unread)]);
         state.clusters[0].assess();
         let app =
             App::open(Arc::new(state), options, |_, _| Err(crate::tui::CommandError::Unknown));

@@ -72,7 +72,7 @@ impl<'a> Context<'a> {
 
     /// Returns true if the load balancer was not found, so it is unknown which droplets serve.
     pub(crate) fn lacks_balancer(&self) -> bool {
-        let observation = self.cluster.observation.as_ref();
+        let observation = self.cluster.observation();
         self.cluster.spec.has_load_balancer()
             && observation.is_some_and(|seen| seen.load_balancer.is_none())
     }

@@ -40,7 +40,7 @@ pub enum Autoscaling<'a> {
 
 impl<'a> Autoscaling<'a> {
     pub fn of(cluster: &'a ClusterState) -> Self {
-        if let Some(observation) = &cluster.observation
+        if let Some(observation) = cluster.observation()
             && let Some(pause) = observation.pauses.last()
             && pause.until > observation.at
         {
@@ -55,14 +55,14 @@ impl<'a> Autoscaling<'a> {
         if cluster.auto {
             return Self::Advising;
         }
-        if cluster.observation.is_some() { Self::Off } else { Self::Unknown }
+        if cluster.observation().is_some() { Self::Off } else { Self::Unknown }
     }
 
     fn of_other(scaler: &'a Presence, cluster: &ClusterState) -> Self {
         if cluster.is_scale_up_overdue() {
             return Self::Overdue(scaler);
         }
-        let observation = cluster.observation.as_ref();
+        let observation = cluster.observation();
         match observation.and_then(|seen| seen.last_single_run(scaler, &cluster.spec)) {
             Some(at) => Self::Ran { scaler, at },
             None => Self::Elsewhere(scaler),
@@ -122,7 +122,7 @@ fn time_since(at: Timestamp, context: &Context) -> String {
 
 /// Returns the other program that scales the cluster, or would without a pause.
 pub fn other_scaler(cluster: &ClusterState) -> Option<&Presence> {
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let others = observation.presences.iter().filter(|presence| !is_own(presence, cluster));
     observation.main_scaler(others, &cluster.spec)
 }

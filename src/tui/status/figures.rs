@@ -28,7 +28,7 @@ impl<'a> Figures<'a> {
 
     /// Returns the droplets of the moment. Only live samples know those of the past.
     pub fn members(self) -> Vec<&'a Member> {
-        let Some(observation) = self.context.cluster.observation.as_deref() else {
+        let Some(observation) = self.context.cluster.observation() else {
             return Vec::new();
         };
         let mut members: Vec<&Member> = observation.members.iter().collect();
@@ -46,7 +46,7 @@ impl<'a> Figures<'a> {
     pub fn serving(self) -> Option<usize> {
         let cluster = self.context.cluster;
         let Some(at) = self.moment else {
-            return Some(cluster.observation.as_ref()?.serving().count());
+            return Some(cluster.observation()?.serving().count());
         };
         if let Some(live) = self.context.past()
             && self.members().iter().all(|member| live.timeline.sample(&member.droplet).is_ok())

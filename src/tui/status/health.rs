@@ -17,7 +17,7 @@ const USUAL_REFRESH: Duration = Duration::from_secs(5);
 
 /// Says what is wrong with the running release.
 pub fn release_trouble(cluster: &ClusterState) -> Option<&'static str> {
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     observation.releasing.as_ref()?;
     if observation.release.as_ref()?.state == ReleaseState::Rejected {
         return Some("rolling back");
@@ -28,7 +28,7 @@ pub fn release_trouble(cluster: &ClusterState) -> Option<&'static str> {
 
 /// Returns true while a release watches responses that may be worse than before.
 pub fn is_release_in_doubt(cluster: &ClusterState) -> bool {
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     let step = next_step(observation, &cluster.spec, &cluster.policy, None);
     matches!(step, NextStep::Wait(Waiting::Doubt(_)))
 }
@@ -36,7 +36,7 @@ pub fn is_release_in_doubt(cluster: &ClusterState) -> bool {
 /// Returns true if the droplets that a decision asks for are there already. Decisions count a new
 /// droplet of a release and its predecessor as one, although both get requests.
 pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
-    let Some(observation) = &context.cluster.observation else { return false };
+    let Some(observation) = context.cluster.observation() else { return false };
     let extra = observation.replacements().filter(|clone| observation.is_extra(clone)).count();
     let missing = decision.desired.saturating_sub(decision.current);
     (1..=extra).contains(&missing) && !matches!(context.harm(), Some(Harm::Overloaded { .. }))
@@ -44,7 +44,7 @@ pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
 
 /// Returns true while autoscaling waits after a failed operation of any machine.
 pub fn is_backing_off(cluster: &ClusterState) -> bool {
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     // A removal waits for the failures of every kind.
     observation.delay(Work::Removal, &cluster.spec.timing).is_some()
 }
@@ -52,7 +52,7 @@ pub fn is_backing_off(cluster: &ClusterState) -> bool {
 /// Returns the time from which the next refresh is late. An API that stops answering only causes an
 /// error after several timeouts.
 pub fn late_at(cluster: &ClusterState) -> Option<Timestamp> {
-    let allowed = cluster.observation.as_ref()?.refresh_interval(USUAL_REFRESH);
+    let allowed = cluster.observation()?.refresh_interval(USUAL_REFRESH);
     cluster.next_refresh?.checked_add(allowed).ok()
 }
 
@@ -60,6 +60,6 @@ pub fn late_at(cluster: &ClusterState) -> Option<Timestamp> {
 pub fn outdated_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     // A watched group has no schedule of its own.
     let Some(late_at) = late_at(cluster) else { return stale_for(cluster, now) };
-    let age = elapsed(cluster.observation.as_ref()?.at, now);
+    let age = elapsed(cluster.observation()?.at, now);
     (now >= late_at).then_some(age)
 }

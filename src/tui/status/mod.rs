@@ -114,7 +114,7 @@ impl Status {
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::of_failure(kind);
         }
-        let Some(observation) = &cluster.observation else {
+        let Some(observation) = cluster.observation() else {
             return Self::new(Level::Info, "connecting").or_short("loading");
         };
 
@@ -218,10 +218,10 @@ impl Status {
             return Self::new(Level::Info, present_participle(activity.phase, activity.is_removed));
         }
 
-        if cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member)) {
+        if cluster.observation().is_some_and(|seen| seen.is_set_aside(member)) {
             return Self::new(Level::Warning, "stuck");
         }
-        if cluster.observation.as_ref().is_some_and(|seen| seen.is_attachment_unknown(member)) {
+        if cluster.observation().is_some_and(|seen| seen.is_attachment_unknown(member)) {
             return Self { symbol: "●", ..Self::new(Level::Info, "active") };
         }
         Self::of_stage(member)
@@ -250,7 +250,7 @@ impl Status {
 }
 
 fn needs_droplets(context: &Context) -> bool {
-    let Some(decision) = &context.cluster.decision else { return false };
+    let Some(decision) = context.cluster.decision() else { return false };
     if is_need_met_by_release(decision, context) {
         return false;
     }
@@ -263,7 +263,7 @@ fn is_stuck(cluster: &ClusterState) -> bool {
     if cluster.running().is_some_and(|operation| operation.kind.direction() == ScalingAction::Up) {
         return false;
     }
-    let mut refusals = cluster.decision.iter().flat_map(|decision| &decision.blocked_by);
+    let mut refusals = cluster.decision().into_iter().flat_map(|decision| &decision.blocked_by);
     !Autoscaling::of(cluster).is_on() || refusals.any(Refusal::needs_attention)
 }
 
@@ -323,7 +323,7 @@ fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
 
 /// Returns the age of the displayed data if it is older than it should be.
 pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let age = elapsed(observation.at, now);
     let intervals = if is_disconnected(cluster) { 2 } else { 4 };
     let limit = observation.refresh_interval(cluster.spec.timing.poll) * intervals;
@@ -332,7 +332,7 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
 
 /// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
 pub(super) fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
-    let is_only_stuck = cluster.observation.as_ref().is_some_and(|seen| seen.is_only_stuck());
+    let is_only_stuck = cluster.observation().is_some_and(|seen| seen.is_only_stuck());
     let kind = problem.finding_kind();
     is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
 }

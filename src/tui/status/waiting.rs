@@ -15,7 +15,7 @@ use crate::tui::widgets::RunningOperation;
 pub fn describe_start(start: &StartTime, context: &Context) -> String {
     let timing = &context.cluster.spec.timing;
     let running = RunningOperation::find(context);
-    let names = |ids: &[DropletId]| match &context.cluster.observation {
+    let names = |ids: &[DropletId]| match context.cluster.observation() {
         Some(observation) => droplet_names(ids, observation),
         None => String::new(),
     };
@@ -78,7 +78,7 @@ pub fn describe_displaced(change: &WaitingChange, context: &Context) -> Vec<Stri
 
 /// Names a waiting change in a few words, such as `take web001 out`.
 pub fn name_change(change: &WaitingChange, context: &Context) -> String {
-    let (verb, object) = change.action(context.cluster.observation.as_deref());
+    let (verb, object) = change.action(context.cluster.observation());
     verb.imperative(&object)
 }
 

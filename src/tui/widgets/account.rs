@@ -69,8 +69,7 @@ pub fn configured_cluster(context: &Context, group: &Group) -> Option<usize> {
     let id = &group.balancer.as_ref()?.id;
     context.state.clusters.iter().position(|cluster| {
         cluster
-            .observation
-            .as_ref()
+            .observation()
             .and_then(|seen| seen.load_balancer.as_ref())
             .is_some_and(|balancer| balancer.id == *id)
     })

@@ -99,7 +99,7 @@ fn draw_relative_times(frame: &mut Frame, chart: &Chart, live: &Live, context: &
 /// Returns `3 of 5 droplets` if a live value of the cluster lacks some serving droplets.
 pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
     let live = context.live?;
-    let serving = context.cluster.observation.as_ref()?.serving().count();
+    let serving = context.cluster.observation()?.serving().count();
     let read = live.timeline.serving(gauge, live.timeline.second).count();
     (read < serving && !live.timeline.is_past()).then(|| format!("{read} of {serving} droplets"))
 }
@@ -129,7 +129,8 @@ pub fn live_status(context: &Context) -> Option<Span<'static>> {
 }
 
 fn running_members<'a>(context: &Context<'a>) -> impl Iterator<Item = &'a Member> {
-    let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
+    let members =
+        context.cluster.observation().into_iter().flat_map(|observation| &observation.members);
     members.filter(|member| check_running(&member.droplet).is_ok())
 }
 

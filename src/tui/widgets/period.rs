@@ -40,7 +40,7 @@ impl Period {
         let history = &context.cluster.history;
         let selected = context.settings.range;
         let seen_at =
-            context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+            context.cluster.observation().map_or(context.now, |observation| observation.at);
 
         // Charts only move when there is a new sample. Each move is sent over the network.
         let newest =

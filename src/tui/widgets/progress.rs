@@ -62,7 +62,7 @@ impl<'a> RunningOperation<'a> {
 
     /// Returns the operation of another machine.
     fn find_elsewhere(context: &Context<'a>) -> Option<Self> {
-        let observation = context.cluster.observation.as_deref()?;
+        let observation = context.cluster.observation()?;
         // Data from before the end of our own operation may still show its lock.
         let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
         let lock = observation.live_locks().find(|lock| Some(&lock.nonce) != our_nonce)?;
@@ -87,7 +87,7 @@ impl<'a> RunningOperation<'a> {
 
     /// Returns how many droplets serve now, and how many will afterwards, if that differs.
     pub fn counts(&self, context: &Context) -> Option<[usize; 2]> {
-        let observation = context.cluster.observation.as_ref()?;
+        let observation = context.cluster.observation()?;
         let serving = observation.serving().count();
         let moved: BTreeSet<DropletId> = self.state.droplets().collect();
         let others =
@@ -244,7 +244,7 @@ impl<'a> RunningOperation<'a> {
 /// Returns true if a recovery only brings new clones into service, such as after an addition has
 /// stepped aside for a person.
 fn resumes_addition(operation: &OperationState, context: &Context) -> bool {
-    let Some(observation) = &context.cluster.observation else { return false };
+    let Some(observation) = context.cluster.observation() else { return false };
     if operation.kind != Kind::Recover {
         return false;
     }
@@ -302,7 +302,7 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
 
 /// Says which version a running release brings into service.
 pub fn describe_release(context: &Context) -> Option<String> {
-    let observation = context.cluster.observation.as_deref()?;
+    let observation = context.cluster.observation()?;
     let (Some(release), Some(_)) = (&observation.release, &observation.releasing) else {
         return None;
     };

@@ -30,7 +30,7 @@ pub struct PendingRelease {
 impl PendingRelease {
     pub fn find(context: &Context) -> Option<Self> {
         let cluster = context.cluster;
-        let observation = cluster.observation.as_deref()?;
+        let observation = cluster.observation()?;
         let request = observation.snapshot_request();
 
         let (title, deployment) = if let Some(own) = cluster.release_after_snapshot() {
@@ -68,7 +68,7 @@ pub fn format_minutes(minutes: u64) -> String {
 /// Returns the steps of the running release, or else of the last one.
 pub fn release_outline(context: &Context) -> Vec<OutlineStep> {
     let cluster = context.cluster;
-    let Some(observation) = cluster.observation.as_deref() else { return Vec::new() };
+    let Some(observation) = cluster.observation() else { return Vec::new() };
     let mut steps = outline(observation, &cluster.spec, &cluster.policy);
 
     // What happens to the base droplet later, such as the next update, is no fault of the release.
@@ -108,7 +108,7 @@ fn step_span(step: &OutlineStep, theme: &Theme) -> Span<'static> {
 /// Returns why the version on trial is about to be stopped. The tags only show that a moment later.
 pub fn reason_to_stop(context: &Context) -> Option<ReleaseFailure> {
     let cluster = context.cluster;
-    let observation = cluster.observation.as_deref()?;
+    let observation = cluster.observation()?;
     if !observation.is_trying_version() || observation.pause().is_some() {
         return None;
     }
@@ -122,7 +122,7 @@ pub fn reason_to_stop(context: &Context) -> Option<ReleaseFailure> {
 pub fn is_rollback_imminent(context: &Context) -> bool {
     let cluster = context.cluster;
     let is_attended =
-        cluster.is_busy() || cluster.observation.as_deref().is_some_and(Observation::is_attended);
+        cluster.is_busy() || cluster.observation().is_some_and(Observation::is_attended);
     is_attended && reason_to_stop(context).is_some()
 }
 
@@ -132,7 +132,7 @@ pub fn release_clock(context: &Context) -> Option<String> {
         return None;
     }
     let cluster = context.cluster;
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let left = Rollout::running(observation, &cluster.spec, &cluster.policy)?.time_left()?;
     left.describe(elapsed(observation.at, context.now))
 }
@@ -146,14 +146,14 @@ pub fn has_just_ended(observation: &Observation, context: &Context) -> bool {
 /// Returns true if the load explains the bad responses of the running release.
 fn is_overload_to_blame(context: &Context) -> bool {
     let cluster = context.cluster;
-    let Some(observation) = cluster.observation.as_deref() else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     let running = Rollout::running(observation, &cluster.spec, &cluster.policy);
     running.is_some_and(|rollout| rollout.is_overload_to_blame())
 }
 
 /// Returns true if errors can be the fault of a running or recent release, and a key rolls that back.
 pub fn is_rollback_advisable(context: &Context) -> bool {
-    let Some(observation) = context.cluster.observation.as_deref() else { return false };
+    let Some(observation) = context.cluster.observation() else { return false };
     let Some(record) = observation.release_record() else { return false };
     let is_served = record.kind == ReleaseKind::Release
         && !record.has_failed()

@@ -21,7 +21,7 @@ const FIRST_ROW: usize = 2;
 /// Returns the charts, the most important first. A metric with a problem takes the place of another
 /// one, so that no chart changes its size.
 fn subjects(context: &Context) -> Vec<ChartSubject> {
-    let findings = context.cluster.findings.iter();
+    let findings = context.cluster.findings().iter();
     let with_problems: Vec<Metric> = findings.filter_map(|finding| finding.kind.metric()).collect();
     let mut subjects = subjects_with(&with_problems, context);
     subjects.truncate(subjects_with(&[], context).len());
@@ -163,7 +163,7 @@ fn draw_row(
         let charts = Charts::new(context).noting(&note);
         if subject == ChartSubject::Metric(Metric::Disk) {
             // The mean would hide one full disk.
-            let fullest = context.cluster.observation.as_ref().and_then(|seen| seen.fullest_disk());
+            let fullest = context.cluster.observation().and_then(|seen| seen.fullest_disk());
             charts.metric(frame, place, Metric::Disk, fullest.map(|(member, _)| member));
         } else {
             charts.draw(frame, place, subject);

@@ -174,7 +174,7 @@ pub fn means<'a>(context: &Context<'a>, metric: Metric) -> Option<Cow<'a, Series
     }
 
     let mut corrections = Vec::new();
-    for load in context.cluster.observation.iter().flat_map(|seen| &seen.history) {
+    for load in context.cluster.observation().into_iter().flat_map(|seen| &seen.history) {
         let is_recorded = recorded.is_some() && replay.is_some_and(|it| it.covers(load.at));
         if !is_recorded
             && means.at(load.at).is_some()
@@ -233,7 +233,7 @@ fn value_of_harm(context: &Context, metric: Metric) -> Option<f64> {
 /// Returns the value of the sample that a target rule used. The headline quotes that sample, and a
 /// reading, which is a mean of several samples, would contradict it.
 fn decisive_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>) -> Option<f64> {
-    let mut needs = cluster.decision.as_ref()?.rules.iter().filter_map(|rule| rule.need);
+    let mut needs = cluster.decision()?.rules.iter().filter_map(|rule| rule.need);
     let need = needs.find(|need| need.metric == metric)?;
     if member.is_none() {
         return Some(need.value);
@@ -248,7 +248,7 @@ fn recent_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>)
         Some(member) if member.is_off() || member.is_pending() => return None,
         Some(member) => member.readings.get(&metric).copied(),
         None => {
-            let observation = cluster.observation.as_ref()?;
+            let observation = cluster.observation()?;
             observation.cluster_reading(metric).map(|(reading, _)| reading)
         }
     };
@@ -265,8 +265,5 @@ fn recent_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>)
 }
 
 fn is_recent(at: Timestamp, cluster: &ClusterState) -> bool {
-    cluster
-        .observation
-        .as_ref()
-        .is_some_and(|seen| elapsed(at, seen.at) <= cluster.policy.stale_after)
+    cluster.observation().is_some_and(|seen| elapsed(at, seen.at) <= cluster.policy.stale_after)
 }

@@ -62,7 +62,7 @@ impl Recording {
 
     fn read(&mut self, state: &AppState, now: Timestamp) -> RecordedPast {
         let cluster = &state.clusters[0];
-        let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
+        let account = cluster.observation().and_then(|seen| seen.account_id.as_deref());
         self.recorder.flush(MINUTE);
         let key = self.recorder.key("web", account);
         self.period.read(self.folder.path(), key, [0, i64::MAX]).unwrap();

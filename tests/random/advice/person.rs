@@ -173,7 +173,7 @@ impl<'a> Person<'a> {
 
     /// Reads the logs for a moment. Following them all day would take most of the time of a run.
     async fn read_logs(&mut self, state: &AppState) {
-        let (Some(mut logs), Some(seen)) = (self.logs.take(), &state.clusters[0].observation)
+        let (Some(mut logs), Some(seen)) = (self.logs.take(), state.clusters[0].observation())
         else {
             return;
         };

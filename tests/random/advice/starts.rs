@@ -191,7 +191,7 @@ impl<'a> Terminal<'a> {
         self.draw();
 
         let dialog = self.screen.text();
-        let known_at = self.interface.state.borrow().clusters[0].observation.as_ref().unwrap().at;
+        let known_at = self.interface.state.borrow().clusters[0].observation().unwrap().at;
         for task in self.screen.keys("y") {
             let Task::Send(command) = task else { continue };
             let droplet = match &command {

@@ -118,7 +118,7 @@ fn find<'a>(pattern: &Regex, text: &'a str) -> Option<&'a str> {
 
 fn check_order(cluster: &ClusterState, headline: &[&str], text: &str) {
     let header = text.lines().next().unwrap();
-    let Some(seen) = &cluster.observation else { return };
+    let Some(seen) = cluster.observation() else { return };
     let is_current = cluster.connection == ConnectionState::Live && !text.contains("data from");
     let is_full = find(&CHART_CPU, text).is_some_and(|cpu| cpu.parse::<u8>().unwrap() > 95);
     let is_down = seen.serving().next().is_none();
@@ -145,7 +145,7 @@ fn check_order(cluster: &ClusterState, headline: &[&str], text: &str) {
 }
 
 fn check_counts(cluster: &ClusterState, headline: &[&str], text: &str) {
-    let Some(seen) = &cluster.observation else { return };
+    let Some(seen) = cluster.observation() else { return };
     let serving = seen.serving().count().to_string();
     for count in [find(&CHART_COUNT, text), find(&TABLE_COUNT, text)].into_iter().flatten() {
         assert_eq!(count, serving, "{text}");

@@ -164,7 +164,7 @@ impl Night {
     fn release(&self, name: &str) -> Option<Change> {
         let (handle, _) = self.service.as_ref()?;
         let state = Arc::clone(&handle.state.borrow());
-        let seen = state.clusters[0].observation.as_ref()?;
+        let seen = state.clusters[0].observation()?;
         let in_use = seen.version_in_use(&self.cluster.spec).unwrap();
         let id =
             self.world.with(|world| world.images().iter().find(|it| it.name == name).unwrap().id);

@@ -92,7 +92,7 @@ fn find_contradiction(
         dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
     });
     // The dialog describes the cluster afterwards, but `down` only warns of what it takes away.
-    let mut serving = moment.0.clusters[0].observation.as_ref().unwrap().serving();
+    let mut serving = moment.0.clusters[0].observation().unwrap().serving();
     let takes_capacity =
         serving.any(|member| dialog.contains(&format!("Deletes   {}", member.droplet.name)));
     let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");

@@ -23,7 +23,7 @@ impl Moment {
 
     pub fn screen(&self, keys: &str) -> Screen {
         let mut state = AppState::clone(&self.0);
-        let now = state.clusters[0].observation.as_ref().unwrap().at;
+        let now = state.clusters[0].observation().unwrap().at;
         state.clock_offset = Some(now.duration_since(fixtures::now()));
 
         let mut screen = Screen::of_published(state, fixtures::options(), (120, 36));
@@ -78,7 +78,7 @@ pub fn visits(day: &Day, interval_minutes: u32) -> Vec<(Moment, CommandOutputs)>
             }
             let now = stage.cloud.world().clock().now();
             let is_current = |state: &Arc<AppState>| {
-                state.clusters[0].observation.as_ref().is_some_and(|seen| seen.at >= now)
+                state.clusters[0].observation().is_some_and(|seen| seen.at >= now)
             };
             let state = Arc::clone(&interface.state.wait_for(is_current).await.unwrap());
             let commands = CommandOutputs::read(&stage.cloud, &stage.setup, &stage.nonces).await;

@@ -156,7 +156,7 @@ impl Stage {
         let mut fed_at = None;
         while handle.state.changed().await.is_ok() {
             let cluster = handle.state.borrow().clusters[0].clone();
-            if let Some(observation) = &cluster.observation
+            if let Some(observation) = cluster.observation()
                 && fed_at != Some(observation.at)
             {
                 fed_at = Some(observation.at);

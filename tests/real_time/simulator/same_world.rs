@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dropscale::cloud::digitalocean::{Client, ClientOptions};
 use dropscale::cloud::{ActionId, Cloud, NewDroplet, NewLoadBalancer, Window};
 use dropscale::cluster::{DropletId, DropletSeries, DropletStatus, LoadBalancerSeries};
-use dropscale::simulator::{BaseImage, Scenario, SimulatedCloud};
+use dropscale::simulator::{Scenario, SimulatedCloud};
 use jiff::Timestamp;
 
 use super::server::{EPOCH, Server};
@@ -168,11 +168,8 @@ async fn the_parts_of_a_new_cluster_are_equal() {
 
 #[tokio::test]
 async fn a_custom_image_and_a_load_balancer_with_https_are_equal() {
-    let both = Both::new("cluster = { plain = true }");
-    let certificate = both.server.api.world.with(|world| {
-        world.set_base_image(BaseImage::Custom);
-        world.add_certificate("shop", &[], 0)
-    });
+    let both = Both::new("image = 'custom'\ncluster = { plain = true }");
+    let certificate = both.server.api.world.with(|world| world.add_certificate("shop", &[], 0));
     let base = agree!(both, cloud => cloud.all_droplets()).remove(0);
     assert!(base.image.unwrap().is_custom);
 

@@ -173,12 +173,12 @@ fn advice_names_what_works_here() {
         screen.update(|state| {
             let errors =
                 FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
-            let droplet = &state.clusters[0].observation.as_ref().unwrap().members[1].droplet;
+            let droplet = &state.clusters[0].observation().unwrap().members[1].droplet;
             let findings = [
                 Finding::for_cluster(errors),
                 Finding::for_droplet(FindingKind::Off, droplet, true),
             ];
-            state.clusters[0].findings = Arc::new(findings.into());
+            evaluation(&mut state.clusters[0]).findings = Arc::new(findings.into());
         });
         screen.keys("w");
         screen
@@ -204,7 +204,7 @@ fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version
     screen.update(|state| {
         let errors = FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
         let command = Some("dropscale rollback --from 902".to_owned());
-        state.clusters[0].findings =
+        evaluation(&mut state.clusters[0]).findings =
             vec![Finding { command, ..Finding::for_cluster(errors) }].into();
     });
     screen.expect("t rolls back");

@@ -8,7 +8,7 @@ use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 use dropscale::worker::Command;
 
-use super::{Screen, clone, down_to, run, up_to};
+use super::{Screen, clone, down_to, run, show_droplets_of, up_to};
 
 #[test]
 fn enter_cancels_every_confirmation() {
@@ -55,7 +55,7 @@ fn a_removal_names_its_droplet_and_removes_no_other() {
     screen.expect("Deletes   web002 ");
     // Another clone has become the newest meanwhile.
     screen.update(|state| {
-        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
+        show_droplets_of(Fixture::new(4), &mut state.clusters[0]);
     });
     screen.expect("Deletes   web002 ");
     assert_eq!(screen.keys("y"), [down_to(3, &[clone(2)])]);
@@ -67,7 +67,7 @@ fn a_plan_that_has_changed_must_be_read_again() {
     screen.keys("u");
     screen.expect("Adds      web003");
     screen.update(|state| {
-        state.clusters[0].observation = Fixture::new(4).build().clusters[0].observation.clone();
+        show_droplets_of(Fixture::new(4), &mut state.clusters[0]);
     });
     screen.expect("Adds      web004");
     assert!(screen.keys("y").is_empty());

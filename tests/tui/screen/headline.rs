@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample, Series};
-use dropscale::model::findings::findings;
-use dropscale::policy::{Policy, decide};
+use dropscale::policy::Policy;
 use dropscale::scaling::Outcome;
 use dropscale::worker::{Event, EventKind};
 use jiff::SignedDuration;
@@ -31,7 +30,7 @@ pub fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
     let targets = BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]);
     cluster.policy = Arc::new(Policy { targets, ..(*cluster.policy).clone() });
 
-    let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+    let observation = observation_mut(cluster);
     let reporting = observation.serving().count();
     let mut at = fixtures::now() - SignedDuration::from_secs(90);
     for (cpu, response_ms) in samples.iter().rev() {
@@ -41,7 +40,7 @@ pub fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
         observation.history.insert(0, LoadSample { at, serving, reporting, missing: 0, values });
         at -= SignedDuration::from_mins(2);
     }
-    cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+    decide_again(cluster);
     state
 }
 
@@ -89,7 +88,7 @@ fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
     assert!(!headline(at_minimum).contains("Scaling down"));
 
     let mut cooling = with_quiet(5, Fixture::new(4));
-    let seen = Arc::make_mut(cooling.clusters[0].observation.as_mut().unwrap());
+    let seen = observation_mut(&mut cooling.clusters[0]);
     seen.markers.push(Marker { at: seen.at });
     assert!(headline(cooling).starts_with("Scaling down in 2m"));
 }
@@ -98,7 +97,7 @@ fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
 fn headline_chart_and_row_show_one_cpu_value() {
     let mut state = with_targets(Fixture::new(1), &[(58.0, 150.0); 8]);
     let cluster = &mut state.clusters[0];
-    let at = cluster.observation.as_ref().unwrap().history.last().unwrap().at;
+    let at = cluster.observation().unwrap().history.last().unwrap().at;
     let metrics = Arc::make_mut(&mut cluster.history).droplets.get_mut(&BASE).unwrap();
     metrics.insert(Metric::Cpu, Series::new([Sample { at, value: 58.0 }]));
 
@@ -115,8 +114,7 @@ fn headline_and_chart_show_one_response_time() {
     let policy = Arc::make_mut(&mut cluster.policy);
     policy.targets.clear();
     policy.scale_up.insert(Metric::ResponseTime, 250.0);
-    let observation = cluster.observation.as_ref().unwrap();
-    cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+    decide_again(cluster);
 
     let screen = Screen::with(state, fixtures::options(), (120, 36));
     screen.expect("! Slow, 900 ms");
@@ -187,7 +185,7 @@ fn a_refresh_that_does_not_return_ends_healthy() {
 fn the_outage_of_another_cluster_is_in_the_header() {
     let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
     screen.update(|state| {
-        let seen = Arc::make_mut(state.clusters[1].observation.as_mut().unwrap());
+        let seen = observation_mut(&mut state.clusters[1]);
         for member in &mut seen.members {
             member.health = dropscale::cluster::Health::Unhealthy;
         }
@@ -277,16 +275,17 @@ fn a_stuck_droplet_is_called_so_and_has_one_row_in_the_headline() {
     let mut screen = Screen::new(Fixture::new(4).scaling_down());
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
-        let at = seen.at.as_second();
+        let seen = observation_mut(cluster);
+        let ended_at = seen.at;
+        let at = ended_at.as_second();
         let failure =
             format!("dropscale-failed:web:finish:{at}:{at}:{at}:1:api:delete:1003:500:Error");
         seen.members[0].droplet.tags.push(failure);
-        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
+        find_again(cluster);
 
         let operation = Arc::make_mut(cluster.operation.as_mut().unwrap());
         operation.outcome = Some(Outcome::Failed("cannot delete web003".to_owned()));
-        operation.ended_at = Some(seen.at);
+        operation.ended_at = Some(ended_at);
     });
 
     screen.expect("! stuck");

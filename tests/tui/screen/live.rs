@@ -109,7 +109,7 @@ pub fn batches(
     seconds: Range<i64>,
     change: impl Fn(&mut Story),
 ) -> Vec<LiveBatch> {
-    let members = &state.clusters[0].observation.as_ref().unwrap().members;
+    let members = &state.clusters[0].observation().unwrap().members;
     let batch = |second| {
         let update = |member| {
             let mut story = Story::new(member, second);

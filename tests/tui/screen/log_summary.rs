@@ -14,7 +14,7 @@ pub fn failing_droplet(state: &AppState) -> LogBatch {
         ["/", "/products/18", "/search?q=tea", "/products/4", "/", "/cart", "/products/7"];
     const AGENTS: [&str; 5] = ["Mozilla/5.0", "shop-app/4", "Mozilla/5.0", "Mozilla/5.0", "curl/8"];
 
-    let members = &state.clusters[0].observation.as_ref().unwrap().members;
+    let members = &state.clusters[0].observation().unwrap().members;
     let mut requests = PAGES.iter().cycle().zip(AGENTS.iter().cycle());
     let mut lines = Vec::new();
     for age_s in (0..300).rev() {

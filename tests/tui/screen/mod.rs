@@ -8,12 +8,13 @@ use crossterm::event::{
 };
 use dropscale::app::commands::parse_palette;
 use dropscale::cluster::{DropletId, Observation};
-use dropscale::policy::Refusal;
+use dropscale::model::findings::findings;
+use dropscale::policy::{Refusal, decide};
 use dropscale::scaling::{Change, Operation, Resize, Selection};
 use dropscale::tui::fixtures::{self, BASE, Fixture};
 use dropscale::tui::task::Task;
 use dropscale::tui::{App, Colors, Options, Theme};
-use dropscale::worker::{AppState, Command, EventKind};
+use dropscale::worker::{AppState, ClusterState, Command, Evaluation, EventKind};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
@@ -121,7 +122,7 @@ impl Screen {
     }
 
     pub fn update_observation(&mut self, change: impl FnOnce(&mut Observation)) {
-        self.update(|state| change(Arc::make_mut(state.clusters[0].observation.as_mut().unwrap())));
+        self.update(|state| change(observation_mut(&mut state.clusters[0])));
     }
 
     pub fn click(&mut self, text: &str) -> Vec<Task> {
@@ -173,6 +174,29 @@ impl Screen {
 }
 
 /// What confirming this change does.
+pub fn evaluation(cluster: &mut ClusterState) -> &mut Evaluation {
+    cluster.evaluation.as_mut().unwrap()
+}
+
+pub fn observation_mut(cluster: &mut ClusterState) -> &mut Observation {
+    Arc::make_mut(&mut evaluation(cluster).observation)
+}
+
+/// Replaces what is observed, and nothing that follows from it.
+pub fn show_droplets_of(fixture: Fixture, cluster: &mut ClusterState) {
+    *observation_mut(cluster) = fixture.build().clusters[0].observation().unwrap().clone();
+}
+
+pub fn decide_again(cluster: &mut ClusterState) {
+    let decision = decide(cluster.observation().unwrap(), &cluster.spec, &cluster.policy);
+    evaluation(cluster).decision = Arc::new(decision);
+}
+
+pub fn find_again(cluster: &mut ClusterState) {
+    let found = findings(cluster.observation().unwrap(), &cluster.spec, &cluster.policy);
+    evaluation(cluster).findings = Arc::new(found);
+}
+
 pub fn run(change: Change) -> Task {
     Task::Send(Command::Run { cluster: 0, operation: Operation::requested(change) })
 }

@@ -6,8 +6,6 @@ use dropscale::cluster::{
     DETACHED_TAG, DropletStatus, Health, Lock, Member, Membership, Metric, Nonce, PROTECT_TAG,
     Reading, TemporaryLimits,
 };
-use dropscale::model::findings::findings;
-use dropscale::policy::decide;
 use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::ConfirmedReplacement;
 
@@ -21,12 +19,12 @@ const TABS: [&str; 8] = ["", "p", "T", "e", "R", "w", "c", "f"];
 pub(super) fn observe(screen: &mut Screen, change: impl FnOnce(&mut Observation)) {
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let seen = observation_mut(cluster);
         change(seen);
         let attached = seen.members.iter().filter(|member| member.attached);
         seen.load_balancer.as_mut().unwrap().members = attached.map(|it| it.droplet.id).collect();
-        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
-        cluster.decision = Some(Arc::new(decide(seen, &cluster.spec, &cluster.policy)));
+        find_again(cluster);
+        decide_again(cluster);
     });
 }
 

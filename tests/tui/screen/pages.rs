@@ -14,7 +14,7 @@ use dropscale::tui::task::Task;
 use dropscale::worker::{Command, Event, EventKind};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Screen, clone, run};
+use super::{Screen, clone, decide_again, evaluation, observation_mut, run};
 
 #[test]
 fn the_droplets_are_a_line_of_steps_with_their_counts_between_the_limits() {
@@ -108,7 +108,7 @@ fn the_release_page_compares_both_versions() {
 
     screen.keys("t");
     screen.expect("Roll back to web-2025-11?");
-    let undo = Deployment::undo(screen.state.clusters[0].observation.as_ref().unwrap()).unwrap();
+    let undo = Deployment::undo(screen.state.clusters[0].observation().unwrap()).unwrap();
     assert_eq!(screen.keys("y"), [run(Change::Deploy(undo))]);
 }
 
@@ -283,11 +283,11 @@ fn a_problem_stands_once_on_the_overview() {
     assert_eq!(count(&screen), 0, "a worse problem comes first");
     screen.expect("1 more in Why");
     screen.update(|state| {
-        let findings = Arc::make_mut(&mut state.clusters[0].findings);
+        let findings = Arc::make_mut(&mut evaluation(&mut state.clusters[0]).findings);
         findings.retain(|finding| finding.droplet.is_some());
     });
     assert_eq!(count(&screen), 1);
-    screen.update(|state| state.clusters[0].findings = Arc::default());
+    screen.update(|state| evaluation(&mut state.clusters[0]).findings = Arc::default());
     assert_eq!(count(&screen), 1, "it is in the events");
 }
 
@@ -330,11 +330,10 @@ fn a_failed_droplet_is_named_as_the_cause() {
     let mut screen = Screen::new(Fixture::new(3).manual());
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let seen = observation_mut(cluster);
         seen.members[2].health = Health::Unhealthy;
         Arc::make_mut(&mut cluster.policy).min = 3;
-        cluster.decision =
-            Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
+        decide_again(cluster);
     });
     screen.expect("Needs another droplet  web002 failed, and the minimum is 3");
 }
@@ -377,7 +376,7 @@ fn errors_are_red_on_every_tab_and_none_are_a_quiet_baseline() {
 fn the_chart_of_a_mean_leaves_out_a_droplet_that_did_not_serve() {
     let mut state = super::headline::with_targets(Fixture::new(3), &[(52.0, 150.0); 8]);
     let cluster = &mut state.clusters[0];
-    let loads = &cluster.observation.as_ref().unwrap().history;
+    let loads = cluster.observation().unwrap().history.clone();
     let of_all_droplets = loads.iter().map(|load| Sample { at: load.at, value: 46.0 });
     Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(of_all_droplets));
 

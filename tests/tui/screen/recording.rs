@@ -12,7 +12,7 @@ use dropscale::worker::{AppState, Event, EventKind, Witness};
 
 use super::named_keys::{observe, take_out};
 use super::why::fail_requests;
-use super::{Screen, snapshot};
+use super::{Screen, evaluation, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
 use crate::recording::{key, read};
 use crate::sample::sample;
@@ -240,7 +240,7 @@ fn advice_is_in_the_headline_and_not_among_the_events() {
     let mut screen = Screen::new(Fixture::new(3).load(0.9).manual());
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let decision = cluster.decision.clone().unwrap();
+        let decision = Arc::clone(&evaluation(cluster).decision);
         let kind = EventKind::Recommendation { decision, is_autoscaling: false };
         cluster.events = Arc::new(vec![Event::new(0, fixtures::now(), kind)]);
     });

@@ -12,8 +12,8 @@ use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 use dropscale::worker::Command;
 
-use super::Screen;
 use super::named_keys::first_paragraph;
+use super::{Screen, evaluation, find_again, observation_mut};
 
 const NEW: u64 = 7;
 
@@ -127,7 +127,7 @@ fn server_errors_get_a_chart_even_in_a_small_terminal() {
     screen.resize(80, 24);
     screen.expect_absent("Server errors");
     let finding = Finding::for_cluster(FindingKind::ServerErrors { percent: 66.0, released: None });
-    screen.update(|state| state.clusters[0].findings = Arc::new(vec![finding]));
+    screen.update(|state| evaluation(&mut state.clusters[0]).findings = Arc::new(vec![finding]));
     screen.expect("Server errors");
     assert!(!screen.text().lines().next().unwrap().contains("healthy"), "{}", screen.text());
 }
@@ -292,14 +292,13 @@ fn a_rejection_does_not_stand_beside_the_keys_for_a_clone() {
     let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let seen = observation_mut(cluster);
         seen.members[0].droplet.image = seen.snapshot.clone();
         let tags = [dropscale::cluster::DETACHED_TAG, dropscale::cluster::PROTECT_TAG];
         seen.members[2].droplet.tags.extend(tags.map(str::to_owned));
         seen.members[2].attached = false;
         seen.load_balancer.as_mut().unwrap().members.retain(|id| *id != super::clone(2));
-        let findings = dropscale::model::findings::findings(seen, &cluster.spec, &cluster.policy);
-        cluster.findings = Arc::new(findings);
+        find_again(cluster);
     });
     screen.resize(200, 60);
     let text = screen.text();

@@ -235,7 +235,7 @@ fn quitting_asks_first_if_only_a_reboot_waits() {
 /// Reports that a change was not started in a cluster that has this many droplets by now.
 fn drop_change(screen: &mut Screen, kind: Kind, droplets: usize) {
     screen.update(|state| {
-        state.clusters[0].observation = cluster(droplets).build().clusters.remove(0).observation;
+        show_droplets_of(cluster(droplets), &mut state.clusters[0]);
         let events = Arc::make_mut(&mut state.clusters[0].events);
         let kind = EventKind::OperationDropped(kind);
         let id = events.last().unwrap().id + 1;

@@ -1,15 +1,12 @@
 //! Replacing a clone, the hold of a series, and the warning about a busy cluster.
 
-use std::sync::Arc;
-
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Reading};
-use dropscale::policy::decide;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 use dropscale::worker::{Command, ConfirmedReplacement};
 
-use super::{Screen, clone};
+use super::{Screen, clone, decide_again, observation_mut};
 
 fn replace(may_remove_first: bool) -> [Task; 1] {
     let confirmed = ConfirmedReplacement { may_remove_first, ..ConfirmedReplacement::of(clone(2)) };
@@ -89,11 +86,10 @@ fn why_says_that_a_series_keeps_the_droplets() {
     let mut screen = Screen::new(Fixture::new(3).load(0.05));
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
-        let until = observation.at.as_second() + 200;
+        let until = cluster.observation().unwrap().at.as_second() + 200;
         let tag = format!("dropscale-series:{}:{until}:aa:bastion", cluster.spec.clone_prefix);
-        observation.members[0].droplet.tags.push(tag);
-        cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+        observation_mut(cluster).members[0].droplet.tags.push(tag);
+        decide_again(cluster);
     });
     screen.keys("w");
     screen.expect("Keeping 3");

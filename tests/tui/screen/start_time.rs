@@ -177,7 +177,7 @@ async fn a_running_reboot_is_not_called_unfinished() {
     let mut terminal = Terminal::open(&bench).await;
     terminal.ask_for("reboot web001");
     terminal.keys("y").await;
-    terminal.until(|it| it.observation.as_ref().unwrap().unfinished().next().is_some()).await;
+    terminal.until(|it| it.observation().unwrap().unfinished().next().is_some()).await;
 
     for (command, text) in [
         ("up", "after web001 has been rebooted"),

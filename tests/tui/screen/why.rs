@@ -8,12 +8,11 @@ use dropscale::cluster::{
     DropletStatus, Metric, Observation, Reading, RecordedReason, Responses, Sample, ScalingRecord,
     Series,
 };
-use dropscale::model::findings::findings;
 use dropscale::policy::{Decision, Forecast, ForecastMode, decide};
 use dropscale::tui::fixtures::{self, Fixture};
 use jiff::SignedDuration;
 
-use super::Screen;
+use super::{Screen, decide_again, evaluation, find_again, observation_mut};
 use crate::policy::target::history;
 
 /// Shows why four droplets with a target of 60% are there, after these steps.
@@ -21,7 +20,7 @@ fn with_target(steps: &[(f64, f64)], change: fn(&mut Decision)) -> Screen {
     let mut screen = Screen::new(Fixture::new(4).max(10));
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen: &mut Observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let seen: &mut Observation = observation_mut(cluster);
         seen.history = history(Metric::Cpu, steps);
         for (back, sample) in (0..).zip(seen.history.iter_mut().rev()) {
             sample.at = seen.at - SignedDuration::from_mins(1 + 2 * back);
@@ -29,9 +28,9 @@ fn with_target(steps: &[(f64, f64)], change: fn(&mut Decision)) -> Screen {
         seen.requests =
             Arc::new(Series::new(seen.history.iter().map(|it| Sample { at: it.at, value: 200.0 })));
         Arc::make_mut(&mut cluster.policy).targets = BTreeMap::from([(Metric::Cpu, 60.0)]);
-        let mut decision = decide(seen, &cluster.spec, &cluster.policy);
+        let mut decision = decide(cluster.observation().unwrap(), &cluster.spec, &cluster.policy);
         change(&mut decision);
-        cluster.decision = Some(Arc::new(decision));
+        evaluation(cluster).decision = Arc::new(decision);
     });
     screen.keys("w");
     screen
@@ -188,8 +187,7 @@ fn the_list_of_problems_leaves_the_share_of_errors_to_the_headline() {
     });
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
-        let seen = cluster.observation.as_ref().unwrap();
-        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
+        find_again(cluster);
     });
     screen.expect("10% of requests fail");
     screen.expect("│ ✗ Requests fail. ");
@@ -219,9 +217,9 @@ fn the_maximum_says_that_it_counts_droplets_which_do_not_serve() {
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
         Arc::make_mut(&mut cluster.policy).max = 4;
-        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let seen = observation_mut(cluster);
         seen.members[3].droplet.status = DropletStatus::Off;
-        cluster.decision = Some(Arc::new(decide(seen, &cluster.spec, &cluster.policy)));
+        decide_again(cluster);
     });
     screen.expect("╭ 3 droplets");
     screen.expect("the maximum is reached, counting 1 not serving");
@@ -241,6 +239,6 @@ fn a_removal_beside_a_canary_counts_the_droplets_that_leave() {
     let screen = with_target(&[(4.0, 20.0); 10], |decision| {
         (decision.serving, decision.current, decision.desired) = (5, 4, 2);
     });
-    let text = screen.state.clusters[0].decision.as_ref().unwrap().to_string();
+    let text = screen.state.clusters[0].decision().unwrap().to_string();
     assert!(text.starts_with("5 → 3"), "{text}");
 }

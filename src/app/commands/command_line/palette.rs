@@ -187,8 +187,7 @@ fn page_action(command: &CliCommand) -> Option<KeyAction> {
 
 fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
     use CliCommand as C;
-    let observation =
-        context.cluster.observation.as_deref().ok_or("The cluster is still being read")?;
+    let observation = context.cluster.observation().ok_or("The cluster is still being read")?;
     let find =
         |name: &Option<String>| find_droplet(name.as_deref().unwrap_or_default(), observation);
 

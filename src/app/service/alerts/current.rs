@@ -91,7 +91,7 @@ impl CurrentAlert {
 
         alert.facts.extend(alert.cause.as_ref().and_then(|it| it.kind.place()).map(Fact::Cause));
         if let Some(FindingKind::ServerErrors { percent, .. }) = errors.finding_kind()
-            && let Some(observation) = &cluster.observation
+            && let Some(observation) = cluster.observation()
         {
             alert.errors = ErrorReport::new(*percent, observation, &cluster.policy);
         }
@@ -210,7 +210,7 @@ impl CurrentAlerts {
     }
 
     fn add_open_clones(&mut self, cluster: &ClusterState) {
-        let Some(observation) = &cluster.observation else { return };
+        let Some(observation) = cluster.observation() else { return };
         let Some(extension) = observation.firewall_extension(&cluster.spec) else { return };
 
         // The alert lasts while the cluster has no clone, because the next one would be open again.
@@ -228,7 +228,7 @@ impl CurrentAlerts {
 
     pub fn add_lost_base(&mut self, observation: &Observation, cluster: &ClusterState) {
         self.lingering.insert(LOST_BASE);
-        let mut findings = cluster.findings.iter().filter(|it| it.droplet == observation.base);
+        let mut findings = cluster.findings().iter().filter(|it| it.droplet == observation.base);
         if let Some(finding) = findings.find(|it| it.kind == FindingKind::Detached) {
             let alert =
                 self.add(LOST_BASE, describe_lost_base(finding, observation, &cluster.spec));
@@ -243,9 +243,8 @@ impl CurrentAlerts {
         problems: &ProblemList,
         recovered_at: Option<Timestamp>,
     ) {
-        let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else {
-            return;
-        };
+        let ClusterState { spec, policy, .. } = cluster;
+        let Some(observation) = cluster.observation() else { return };
         if let Some(lasting) = problems.iter().find(|problem| problem.is_about_errors()) {
             let alert = self.add(SERVER_ERRORS, CurrentAlert::of_errors(lasting, cluster));
             alert.has_lasted = true;
@@ -291,7 +290,7 @@ impl CurrentAlerts {
         if let Some(shared) = self.alerts.get_mut(&FAILING_CHECKS) {
             let fails_check =
                 |it: &&Finding| matches!(it.kind, FindingKind::Unhealthy | FindingKind::FailsCheck);
-            shared.findings = cluster.findings.iter().filter(fails_check).cloned().collect();
+            shared.findings = cluster.findings().iter().filter(fails_check).cloned().collect();
             shared.facts.insert(Fact::SharedFailure);
         }
     }
@@ -304,7 +303,7 @@ impl CurrentAlerts {
             return;
         }
 
-        let Some(observation) = &cluster.observation else { return };
+        let Some(observation) = cluster.observation() else { return };
         if notice.kind == NoticeKind::Unconfirmed && !observation.backoffs.is_empty() {
             let text = format!("{}, and the previous clone has failed. {SEE_HISTORY}", notice.what);
             self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
@@ -377,7 +376,7 @@ impl CurrentAlerts {
     /// Adds the verdict about a release that is in progress, or that another machine has judged and
     /// ended between two refreshes.
     fn add_verdict(&mut self, cluster: &ClusterState, known_release: Option<u32>) {
-        let Some(observation) = &cluster.observation else { return };
+        let Some(observation) = cluster.observation() else { return };
         let Some(release) = &observation.release else { return };
         let is_new = known_release.is_some_and(|known| release.number > known);
         if observation.releasing.is_none() && !is_new {
@@ -398,8 +397,8 @@ impl CurrentAlerts {
     }
 
     fn add_decision(&mut self, cluster: &ClusterState) {
-        let Some(decision) = &cluster.decision else { return };
-        let Some(observation) = &cluster.observation else { return };
+        let Some(decision) = cluster.decision() else { return };
+        let Some(observation) = cluster.observation() else { return };
         let lacks_data = matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing);
         if lacks_data && observation.errored_balancer().is_none() {
             if let Some(cause) = cluster.metrics_outage.as_ref().map(describe_outage) {
@@ -450,8 +449,8 @@ fn is_lasting(record: &FailureRecord, cluster: &ClusterState) -> bool {
         return true;
     }
 
-    let Some(observation) = &cluster.observation else { return false };
-    let Some(decision) = &cluster.decision else { return false };
+    let Some(observation) = cluster.observation() else { return false };
+    let Some(decision) = cluster.decision() else { return false };
     let is_needed = match record.work {
         // Removals wait for the backoff of additions too.
         Work::Addition => decision.wanted != ScalingAction::NoChange,
@@ -464,7 +463,7 @@ fn is_lasting(record: &FailureRecord, cluster: &ClusterState) -> bool {
 /// Returns true if the refusal is the backoff after failed additions, and no notice covers it. That
 /// happens if no request failed, or if an older version recorded no cause.
 fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     let record = observation.current_failure(Work::Addition, &cluster.spec.timing);
     let has_notice = record.is_some_and(|record| record.attempt.reply.is_some());
     let backoff = Refusal::of_backoff(Work::Addition, observation, &cluster.spec);
@@ -477,7 +476,7 @@ fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
     let FindingKind::Release(ReleaseFinding::Blocked(blockage)) = &finding.kind else {
         return false;
     };
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     let mut records = [Work::Release, Work::Recovery]
         .into_iter()
         .filter_map(|work| observation.current_failure(work, &cluster.spec.timing));
@@ -489,12 +488,12 @@ fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
 /// Returns true if queue workers have failed `clone.check` together so briefly that they may be
 /// rebooting. The mass failure then needs no alert, because each droplet is reported anyway.
 fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     if !matches!(finding.kind, FindingKind::MassFailure(_)) || !cluster.spec.has_own_checks() {
         return false;
     }
 
-    let is_reported = cluster.findings.iter().any(|other| other.kind == FindingKind::FailsCheck);
+    let is_reported = cluster.findings().iter().any(|other| other.kind == FindingKind::FailsCheck);
     let first_failure = observation.members.iter().filter_map(|it| it.failing_since).min();
     let failing_for = elapsed(first_failure.unwrap_or(observation.at), observation.at);
     is_reported && failing_for < cluster.spec.timing.longest_reboot_trace()
@@ -513,7 +512,7 @@ fn is_mistake(finding: &Finding) -> bool {
 
 fn describe_limit(refusal: &Refusal, decision: &Decision, cluster: &ClusterState) -> String {
     let why = cluster.why(decision);
-    if let Some(observation) = &cluster.observation
+    if let Some(observation) = cluster.observation()
         && let Some(leavers) = refusal.describe_leavers(observation)
     {
         return format!("{refusal}: {why}; {leavers}");

@@ -36,7 +36,7 @@ pub(super) fn read_absence(key: AlertKey, alert: &Alert, cluster: &ClusterState)
 }
 
 fn read_errors(cluster: &ClusterState) -> Reading {
-    let Some(observation) = &cluster.observation else { return Reading::Unknown };
+    let Some(observation) = cluster.observation() else { return Reading::Unknown };
     if cluster.connection != ConnectionState::Live {
         return Reading::Unknown;
     }
@@ -51,7 +51,7 @@ fn read_errors(cluster: &ClusterState) -> Reading {
 }
 
 fn newest_error_percent(cluster: &ClusterState) -> Option<f64> {
-    let recent = cluster.observation.as_ref()?.recent_responses(&cluster.spec.timing)?;
+    let recent = cluster.observation()?.recent_responses(&cluster.spec.timing)?;
     Some(recent.last()?.error_share() * 100.0)
 }
 
@@ -61,7 +61,7 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
         return true;
     }
 
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     match (key.event, key.subject) {
         // A draining droplet is no longer checked, and an unhealthy one may be in a shared alert.
         (AlertEvent::DiskFull | AlertEvent::DropletFailing, Subject::Droplet(id)) => {
@@ -85,7 +85,7 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
 
 /// Returns true until the droplet of a finding is healthy, deleted or out of the load balancer.
 fn still_fails(finding: &Finding, cluster: &ClusterState) -> bool {
-    let Some(observation) = &cluster.observation else { return false };
+    let Some(observation) = cluster.observation() else { return false };
     let member = finding.droplet.and_then(|id| observation.member(id));
     member.is_some_and(|member| !member.stage().is_detached())
         && !finding.has_ended(observation, &cluster.spec, &cluster.policy)
@@ -102,13 +102,13 @@ pub(super) fn describe_present(alerts: &[(AlertKey, &Alert)], cluster: &ClusterS
             facts.push(fact);
         }
     }
-    if let Some(observation) = &cluster.observation {
+    if let Some(observation) = cluster.observation() {
         facts.extend(describe_droplets_now(findings, observation, &cluster.spec, &cluster.policy));
     }
 
     let mut sentences = vec![format!("{RESOLVED}: {}", facts.join("; "))];
     if alerts.iter().any(|(key, _)| super::is_of_incident(key.event)) {
-        sentences.extend(remind_of_clones(&cluster.findings));
+        sentences.extend(remind_of_clones(cluster.findings()));
     }
     sentences.join(". ")
 }

@@ -179,7 +179,7 @@ impl Alerts {
             self.follow_lost_traffic(&mut current, evaluation, now);
             self.follow_suffering(&mut current, evaluation, now);
         }
-        if let Some(observation) = &cluster.observation {
+        if let Some(observation) = cluster.observation() {
             self.base = self.base.next(observation, &cluster.spec);
             if self.base.is_lost() {
                 current.add_lost_base(observation, cluster);

@@ -63,7 +63,7 @@ impl Alerts {
         cluster: &ClusterState,
         now: Timestamp,
     ) {
-        let Some(observation) = &cluster.observation else { return };
+        let Some(observation) = cluster.observation() else { return };
         let Some(shared) = self.known.get_mut(&FAILING_CHECKS) else { return };
         let is_explained = shared.sent.cause.is_some();
         let stands_for_all = shared.machine.is_firing() && !shared.sent.facts.is_empty();

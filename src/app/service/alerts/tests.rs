@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use super::*;
+use crate::control::worker::Evaluation;
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
-use crate::model::cluster::{Health, Member};
+use crate::model::cluster::{Health, Member, Observation};
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::policy::NEWS_INTERVAL;
 use crate::tui::fixtures::{Fixture, now};
@@ -24,6 +25,14 @@ fn assessed(state: &ClusterState) -> ClusterState {
     let mut state = state.clone();
     state.assess();
     state
+}
+
+fn evaluation(cluster: &mut ClusterState) -> &mut Evaluation {
+    cluster.evaluation.as_mut().unwrap()
+}
+
+fn observation_mut(cluster: &mut ClusterState) -> &mut Observation {
+    std::sync::Arc::make_mut(&mut evaluation(cluster).observation)
 }
 
 fn cluster(fixture: Fixture) -> ClusterState {
@@ -45,7 +54,7 @@ fn the_end_of_a_problem_says_that_its_droplet_is_gone() {
         &Droplet::example(7, "web007"),
         true,
     );
-    state.findings = vec![full].into();
+    evaluation(&mut state).findings = vec![full].into();
     alerts.update(&assessed(&state), now());
     let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
     assert!(ended[0].text.starts_with("Resolved: web007 is gone."), "{ended:?}");
@@ -66,11 +75,12 @@ fn an_event_is_reported_once_and_once_when_it_is_over() {
 fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).load(0.95));
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let observation = observation_mut(&mut state);
         observation.droplet_limit = Some(5);
         observation.other_droplets = Some(if minute < 20 { 2 } else { 1 });
-        state.decision =
-            Some(crate::model::policy::decide(observation, &state.spec, &state.policy).into());
+        evaluation(&mut state).decision =
+            crate::model::policy::decide(state.observation().unwrap(), &state.spec, &state.policy)
+                .into();
         state
     };
     assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
@@ -79,7 +89,7 @@ fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
 #[test]
 fn what_only_the_plan_refuses_is_reported_too() {
     let mut state = cluster(Fixture::new(3).load(0.95));
-    let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+    let observation = observation_mut(&mut state);
     observation.snapshot.as_mut().unwrap().regions = vec!["elsewhere".to_owned()];
     assert_eq!(sent(|_| state.clone()), [(5, "cannot_scale")]);
 }
@@ -87,8 +97,7 @@ fn what_only_the_plan_refuses_is_reported_too() {
 #[test]
 fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
     let mut state = cluster(Fixture::new(3).max(3).load(0.95));
-    let clone =
-        std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).members.last_mut().unwrap();
+    let clone = observation_mut(&mut state).members.last_mut().unwrap();
     clone.droplet.tags.push(
         crate::model::cluster::OperationTag {
             at: now(),
@@ -122,7 +131,7 @@ fn the_verdict_about_a_release_is_reported_once_and_has_no_end() {
             5..20 => ReleaseState::Accepted,
             _ => ReleaseState::Rejected,
         };
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let observation = observation_mut(&mut state);
         let in_use = version(1);
         let other = version(2);
         let number = if minute < 20 { 1 } else { 2 };
@@ -144,12 +153,11 @@ fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
         ];
         let findings =
             if minute < 10 { Vec::from(kinds.map(Finding::for_cluster)) } else { Vec::new() };
-        state.findings = findings.into();
+        evaluation(&mut state).findings = findings.into();
         if minute >= 30 {
             let good =
                 Responses { at: now(), all: 1000.0, server_errors: 1.0, ..Responses::default() };
-            std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).responses =
-                Some(vec![good]);
+            observation_mut(&mut state).responses = Some(vec![good]);
         }
         state
     };
@@ -166,7 +174,8 @@ fn only_the_end_of_the_last_problem_ends_an_incident() {
     let state = |minute| {
         let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
         let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);
-        state.findings = Vec::from_iter((3..10).contains(&minute).then_some(off)).into();
+        evaluation(&mut state).findings =
+            Vec::from_iter((3..10).contains(&minute).then_some(off)).into();
         state
     };
     let sent = (0..40).flat_map(|minute| alerts.update(&assessed(&state(minute)), at(minute)));
@@ -242,7 +251,7 @@ fn a_release_that_is_rejected_and_ends_between_two_refreshes_is_reported() {
             other: version(2),
             has_extra: false,
         };
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let observation = observation_mut(&mut state);
         observation.release = has_release.then_some(release);
         state
     };
@@ -263,10 +272,8 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
             problems.push(balancer.clone());
         }
         let findings = problems.into_iter().map(FindingKind::Problem).map(Finding::for_cluster);
-        let state = ClusterState {
-            findings: findings.collect::<Vec<_>>().into(),
-            ..cluster(Fixture::new(3))
-        };
+        let mut state = cluster(Fixture::new(3));
+        evaluation(&mut state).findings = findings.collect::<Vec<_>>().into();
         let new = alerts.update(&assessed(&state), now() + Duration::from_secs(minute * 60));
         sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
     }
@@ -359,11 +366,11 @@ fn ends_after_failing_check(change: impl Fn(&mut Member)) -> Vec<String> {
     let mut ends = Vec::new();
     for minute in 0..40 {
         let mut state = cluster(Fixture::new(3));
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let observation = observation_mut(&mut state);
         let clone = &mut observation.members[1];
         if minute < 10 {
             clone.health = Health::Unhealthy;
-            state.findings =
+            evaluation(&mut state).findings =
                 vec![Finding::for_droplet(FindingKind::Unhealthy, &clone.droplet, false)].into();
         } else {
             change(clone);
@@ -466,10 +473,14 @@ fn sent_for_errors(all: f64, errors: &[f64]) -> Vec<(u64, &'static str)> {
             });
         }
         let mut state = cluster(Fixture::new(3));
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let observation = observation_mut(&mut state);
         observation.responses = Some(responses);
-        state.findings =
-            crate::model::findings::findings(observation, &state.spec, &state.policy).into();
+        evaluation(&mut state).findings = crate::model::findings::findings(
+            state.observation().unwrap(),
+            &state.spec,
+            &state.policy,
+        )
+        .into();
         state
     })
 }
@@ -497,7 +508,7 @@ fn faint_waves_after_an_outage_are_no_relapse() {
 /// A cluster whose base droplet has a firewall with this many tags, none of which clones have.
 fn with_firewall(droplets: usize, clone_age: Duration, tags: usize) -> ClusterState {
     let mut state = cluster(Fixture::new(droplets));
-    let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+    let observation = observation_mut(&mut state);
     for member in &mut observation.members {
         member.droplet.created_at = observation.at - clone_age;
     }

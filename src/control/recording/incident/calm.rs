@@ -17,7 +17,7 @@ pub struct Calm {
 pub fn describe_calm(playback: &Playback, cluster: &ClusterState, period: [i64; 2]) -> Calm {
     let [_, now] = period;
     let coverage = Coverage::new(playback, &cluster.policy, now);
-    let balancer = cluster.observation.as_ref().and_then(|seen| seen.load_balancer.as_ref());
+    let balancer = cluster.observation().and_then(|seen| seen.load_balancer.as_ref());
     let has_traffic = balancer.is_some_and(|balancer| balancer.forwards_http)
         || !coverage.samples(Metric::Errors).is_empty();
 

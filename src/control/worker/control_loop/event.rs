@@ -498,7 +498,7 @@ impl ClusterState {
             EventKind::Finding { droplet, level, .. } => {
                 // Texts cannot be compared, because they contain times. An event without a droplet
                 // is about several, or about none.
-                self.findings.iter().any(|finding| {
+                self.findings().iter().any(|finding| {
                     let is_same_droplet = droplet.is_none() || finding.droplet == *droplet;
                     is_same_droplet && finding.level() == *level
                 })
@@ -516,7 +516,7 @@ impl ClusterState {
     /// Returns how this process knows of a release step, or `None` if the event cannot be one.
     pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
         let is_unmanaged = |id: &DropletId| {
-            let member = self.observation.as_ref().and_then(|seen| seen.member(*id));
+            let member = self.observation().and_then(|seen| seen.member(*id));
             member.is_some_and(|member| member.role == Role::Guest)
         };
         match &event.kind {

@@ -28,7 +28,7 @@ pub(crate) struct ExpectedCluster<'a> {
 impl<'a> ExpectedCluster<'a> {
     /// Returns `None` until the cluster has been read. A waiting resize is not included.
     pub fn of(cluster: &'a ClusterState) -> Option<Self> {
-        let observed = cluster.observation.as_deref()?;
+        let observed = cluster.observation()?;
         let mut expected = Self {
             observation: observed.clone(),
             starting: Vec::new(),

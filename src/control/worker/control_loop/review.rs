@@ -93,7 +93,7 @@ impl Reviewer {
         client: &Client,
         with_snapshots: bool,
     ) -> bool {
-        let Some(observation) = cluster.observation.as_deref() else { return false };
+        let Some(observation) = cluster.observation() else { return false };
         if self.refreshed_at == Some(observation.at) {
             return false;
         }

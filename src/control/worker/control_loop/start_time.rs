@@ -158,7 +158,7 @@ impl ClusterState {
     ) -> Vec<String> {
         let mut warnings = planned.clone();
         // The plan ignores the lock, so it takes the work of a running operation for abandoned.
-        if self.is_busy() || self.observation.as_ref().is_some_and(|seen| seen.lock().is_some()) {
+        if self.is_busy() || self.observation().is_some_and(|seen| seen.lock().is_some()) {
             warnings.0.retain(|warning| !warning.is_of(WarningKind::Unfinished));
         }
         if !leaving.is_empty() {
@@ -202,7 +202,7 @@ impl ClusterState {
     }
 
     pub(super) fn is_locked_by_others(&self) -> bool {
-        let Some(lock) = self.observation.as_ref().and_then(|seen| seen.lock()) else {
+        let Some(lock) = self.observation().and_then(|seen| seen.lock()) else {
             return false;
         };
         // The steps of a replacement are shown like our operations, but run beside the loop.

@@ -23,7 +23,7 @@ use crate::model::cluster::{
     Problem, ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{
-    CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
+    CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, WatchedProblems,
     describe_missing_errors,
 };
 use crate::model::policy::{
@@ -88,17 +88,13 @@ pub struct ClusterState {
     /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
     /// planned or run.
     pub group: Option<Arc<Group>>,
-    /// The scaling policy with the limits that apply now.
+    /// The scaling policy with the limits that apply now, and with the schedule of those to come.
     pub policy: Arc<Policy>,
     /// Whether autoscaling is on.
     pub auto: bool,
     /// The result of the last refresh.
     pub connection: ConnectionState,
-    /// The last successful refresh.
-    pub observation: Option<Arc<Observation>>,
     pub history: Arc<PastMetrics>,
-    /// The decision of autoscaling, even if it is off.
-    pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
@@ -109,17 +105,14 @@ pub struct ClusterState {
     pub log: Arc<Vec<ScalingRecord>>,
     /// What the cluster costs this month. Only known for a cluster that someone looks at.
     pub bill: Option<Bill>,
-    pub findings: Arc<Vec<Finding>>,
     /// Details of the droplet that was inspected last.
     pub detail: Option<Arc<DropletDetail>>,
     /// The time of the next refresh, by the server's clock.
     pub next_refresh: Option<Timestamp>,
-    /// All that the last refresh has worked out. A group that is only watched has none.
-    pub(crate) evaluation: Option<Evaluation>,
-    /// The assessment of a watched group, which has no evaluation.
-    pub(crate) group_assessment: Option<Arc<Assessment>>,
-    /// The problems of a watched group that `findings` does not contain.
-    pub(crate) group_notices: Arc<Vec<Notice>>,
+    /// All that the last successful refresh has worked out. A group that is only watched has none.
+    pub evaluation: Option<Evaluation>,
+    /// What a watched group has instead of an evaluation.
+    pub(crate) group_report: Option<GroupReport>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
     /// What the control loop has started, and the confirmed changes that wait.
@@ -128,6 +121,16 @@ pub struct ClusterState {
     pub(crate) being_replaced: Option<DropletId>,
     /// The last change that has gained a warning while it waited, and so has not started.
     pub(crate) unconfirmed: Option<Arc<WaitingChange>>,
+}
+
+/// A watched group at one moment. Nothing is decided about such a group.
+#[derive(Debug, Clone)]
+pub(crate) struct GroupReport {
+    pub observation: Arc<Observation>,
+    pub assessment: Arc<Assessment>,
+    pub findings: Arc<Vec<Finding>>,
+    /// The problems that `findings` does not contain.
+    pub notices: Arc<Vec<Notice>>,
 }
 
 impl ClusterState {
@@ -139,24 +142,41 @@ impl ClusterState {
             policy,
             auto: false,
             connection: ConnectionState::Starting,
-            observation: None,
             history: Arc::new(PastMetrics { range, ..PastMetrics::default() }),
-            decision: None,
             operation: None,
             operation_counts: BTreeMap::new(),
             events: Arc::default(),
             log: Arc::default(),
             bill: None,
-            findings: Arc::default(),
             detail: None,
             next_refresh: None,
             evaluation: None,
-            group_assessment: None,
-            group_notices: Arc::default(),
+            group_report: None,
             being_replaced: None,
             metrics_outage: None,
             workload: Workload::default(),
             unconfirmed: None,
+        }
+    }
+
+    /// Returns what the last successful refresh has read.
+    pub fn observation(&self) -> Option<&Observation> {
+        match &self.evaluation {
+            Some(evaluation) => Some(&evaluation.observation),
+            None => Some(&self.group_report.as_ref()?.observation),
+        }
+    }
+
+    /// Returns the decision of autoscaling, even if it is off.
+    pub fn decision(&self) -> Option<&Decision> {
+        Some(&self.evaluation.as_ref()?.decision)
+    }
+
+    pub fn findings(&self) -> &[Finding] {
+        match (&self.evaluation, &self.group_report) {
+            (Some(evaluation), _) => &evaluation.findings,
+            (None, Some(report)) => &report.findings,
+            (None, None) => &[],
         }
     }
 
@@ -212,7 +232,7 @@ impl ClusterState {
 
     /// Returns what autoscaling does next, or would if it were on.
     pub(crate) fn outlook(&self) -> Option<Next> {
-        Some(outlook(self.decision.as_ref()?, self.situation()?))
+        Some(outlook(&self.evaluation.as_ref()?.decision, self.situation()?))
     }
 
     /// Returns what [`Self::outlook`] adds to the decision.
@@ -225,7 +245,7 @@ impl ClusterState {
         if is_only_watched {
             return None;
         }
-        let observation = self.observation.as_ref()?;
+        let observation = self.observation()?;
         Some(Situation { observation, spec: &self.spec, policy: &self.policy })
     }
 
@@ -237,26 +257,16 @@ impl ClusterState {
     pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
         match &self.evaluation {
             Some(evaluation) => {
-                LoadText { decision, ..evaluation.load_text() }.explain(self.observation.as_deref())
+                LoadText { decision, ..evaluation.load_text() }.explain(self.observation())
             }
-            None => decision.explain(self.observation.as_deref()),
+            None => decision.explain(self.observation()),
         }
-    }
-
-    /// Stores an evaluation. The public fields share its parts, because a watched group and the programs
-    /// that use the library have those parts without an evaluation.
-    pub(super) fn set_evaluation(&mut self, evaluation: Evaluation) {
-        self.observation = Some(Arc::clone(&evaluation.observation));
-        self.policy = Arc::clone(&evaluation.policy);
-        self.decision = Some(Arc::clone(&evaluation.decision));
-        self.findings = Arc::clone(&evaluation.findings);
-        self.evaluation = Some(evaluation);
     }
 
     pub(crate) fn assessment(&self) -> Option<&Assessment> {
         match &self.evaluation {
             Some(evaluation) => Some(&evaluation.assessment),
-            None => self.group_assessment.as_deref(),
+            None => Some(&self.group_report.as_ref()?.assessment),
         }
     }
 
@@ -266,15 +276,15 @@ impl ClusterState {
 
     pub(crate) fn ruler(&self) -> Option<&Ruler> {
         let Evaluation { decision, diagnosis, assessment, ruler, .. } = self.evaluation.as_ref()?;
-        let evidence = self.evidence()?;
+        let evidence = self.evidence(self.observation()?);
         let capacity = assessment.capacity.as_ref();
         ruler.get_or_init(|| Ruler::new(capacity, decision, diagnosis, evidence)).as_ref()
     }
 
-    fn evidence(&self) -> Option<Evidence<'_>> {
+    fn evidence<'a>(&'a self, observation: &'a Observation) -> Evidence<'a> {
         let unanswered_shares = self.evaluation.as_ref().map(|it| it.unanswered_shares.samples());
-        Some(Evidence {
-            observation: self.observation.as_ref()?,
+        Evidence {
+            observation,
             spec: &self.spec,
             policy: &self.policy,
             past: Past {
@@ -283,38 +293,47 @@ impl ClusterState {
                 unanswered_shares: unanswered_shares.unwrap_or_default(),
                 ..Past::UNKNOWN
             },
-        })
+        }
     }
 
-    /// Works out the evaluation from the other fields, for a state that no controller has filled in.
-    pub fn assess(&mut self) {
-        let Some(evidence) = self.evidence() else {
-            self.evaluation = None;
-            self.group_assessment = None;
-            return;
+    /// Evaluates a cluster without a controller, from the history and the policy of this state.
+    pub(crate) fn evaluate(
+        &mut self,
+        observation: &Arc<Observation>,
+        decision: Arc<Decision>,
+        findings: Arc<Vec<Finding>>,
+    ) {
+        let evidence = self.evidence(observation);
+        let decided = Decided {
+            observation: Arc::clone(observation),
+            diagnosis: evidence.diagnose(),
+            decision,
+            findings,
+            policy: Arc::clone(&self.policy),
+            spec: &self.spec,
+            past: evidence.past,
+            stolen_percents: &BTreeMap::new(),
         };
-        let diagnosis = evidence.diagnose();
-        let stolen_percents = &BTreeMap::new();
+        self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
+    }
 
-        if let (Some(observation), Some(decision), None) =
-            (&self.observation, &self.decision, &self.group)
-        {
-            let decided = Decided {
-                observation: Arc::clone(observation),
-                diagnosis,
-                decision: Arc::clone(decision),
-                findings: Arc::clone(&self.findings),
-                policy: Arc::clone(&self.policy),
-                spec: &self.spec,
-                past: evidence.past,
-                stolen_percents,
-            };
-            self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
-        } else {
-            self.group_assessment =
-                Some(Arc::new(Assessment::new(&diagnosis, evidence, stolen_percents)));
-            self.evaluation = None;
+    /// Works out the rest of the evaluation again, after a change to this state or to what was observed.
+    pub fn assess(&mut self) {
+        if let Some(Evaluation { observation, decision, findings, .. }) = self.evaluation.clone() {
+            self.evaluate(&observation, decision, findings);
         }
+    }
+
+    /// Assesses a watched group, and stores that with its problems.
+    pub(super) fn report_on_group(&mut self, observation: Observation, problems: WatchedProblems) {
+        let evidence = self.evidence(&observation);
+        let assessment = Assessment::new(&evidence.diagnose(), evidence, &BTreeMap::new());
+        self.group_report = Some(GroupReport {
+            observation: Arc::new(observation),
+            assessment: Arc::new(assessment),
+            findings: Arc::new(problems.findings),
+            notices: Arc::new(problems.notices),
+        });
     }
 
     /// Returns what is wrong. Certificates are read apart from the control loop.
@@ -322,13 +341,17 @@ impl ClusterState {
         if let Some(evaluation) = &self.evaluation {
             return evaluation.shown_problems(certificates, self.auto);
         }
-        let notices = [&self.group_notices[..], certificates].concat();
-        ProblemList::without_evaluation(&self.findings, notices)
+        let notices = [self.group_notices(), certificates].concat();
+        ProblemList::without_evaluation(self.findings(), notices)
+    }
+
+    pub(crate) fn group_notices(&self) -> &[Notice] {
+        self.group_report.as_ref().map_or(&[], |report| &report.notices)
     }
 
     /// Says why the server errors of a group that is only watched are not known, if they are not.
     pub(crate) fn describe_missing_errors(&self) -> Option<&'static str> {
-        describe_missing_errors(self.group.as_ref()?, self.observation.as_ref()?, &self.spec.timing)
+        describe_missing_errors(self.group.as_ref()?, self.observation()?, &self.spec.timing)
     }
 
     /// Returns true if the load is below its target, and an addition would only be for its peaks.
@@ -350,7 +373,7 @@ impl ClusterState {
         {
             return failure.describe_count().into();
         }
-        match &self.observation {
+        match self.observation() {
             Some(observation) => refusal.explanation(observation),
             None => refusal.message(),
         }

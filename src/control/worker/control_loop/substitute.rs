@@ -12,7 +12,7 @@ impl ClusterState {
     /// droplets are enough, and nothing while new ones are on their way.
     pub(crate) fn without_second_substitute(&self, advice: &Advice) -> Advice {
         if let Some((rest, &Remedy::Replace(id))) = advice.split_alternative()
-            && let Some(observation) = &self.observation
+            && let Some(observation) = self.observation()
             && observation.member(id).is_some_and(|it| it.is_in_rotation() && !it.serves())
             && let Some(expected) = ExpectedCluster::of(self)
         {
@@ -29,7 +29,7 @@ impl ClusterState {
     fn are_others_enough(&self, id: DropletId, observation: &Observation) -> bool {
         let load = LoadEstimate::of(observation, &self.policy, observation.serving().count());
         // A forecast or a learned limit can ask for more than the present load does.
-        let lacks_droplets = self.decision.as_ref().is_none_or(|it| it.wanted == ScalingAction::Up);
+        let lacks_droplets = self.decision().is_none_or(|it| it.wanted == ScalingAction::Up);
         observation.can_spare(id, self.policy.min)
             && load.is_some_and(|load| load.is_fine())
             && !lacks_droplets

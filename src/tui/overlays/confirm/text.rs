@@ -118,7 +118,7 @@ pub(super) fn end_protection(context: &Context, id: DropletId) -> Dialog {
 /// Says how to keep a clone that autoscaling or another terminal removes. Waiting would lose it.
 pub(super) fn advise_protection(id: DropletId, context: &Context) -> Option<String> {
     let is_own = OwnRemoval::find(context).is_some_and(|own| own.droplets().contains(&id));
-    let observation = context.cluster.observation.as_ref()?;
+    let observation = context.cluster.observation()?;
     let member = observation.member(id)?;
     let is_leaving = match context.cluster.running() {
         Some(operation) => {
@@ -183,7 +183,7 @@ pub(super) fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
 
 /// Returns the warning for a change that the metrics speak against.
 pub(in crate::tui::overlays) fn opposite_advice(context: &Context, kind: Kind) -> Option<String> {
-    let decision = context.cluster.decision.as_ref()?;
+    let decision = context.cluster.decision()?;
     // A failing droplet makes autoscaling try more, but taking it out is the cure.
     let has_suspect = context.cause().is_some_and(|it| it.kind.place() == Some(Place::Application));
     if has_suspect || !are_opposite(decision.wanted, kind.direction()) {
@@ -206,7 +206,7 @@ pub(in crate::tui::overlays) fn warnings(
 }
 
 fn limit_warning(context: &Context, absent: DropletId) -> Option<Warning> {
-    context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation.as_ref()?)
+    context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation()?)
 }
 
 fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
@@ -217,7 +217,7 @@ fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
 fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnapshot> {
     let cluster = context.cluster;
     let snapshots = context.review().and_then(|review| review.snapshots.as_ref());
-    let (Some(seen), Some(uses)) = (&cluster.observation, snapshots) else {
+    let (Some(seen), Some(uses)) = (cluster.observation(), snapshots) else {
         return Vec::new();
     };
     plan.add_deleted_snapshots(uses, seen, &cluster.spec, &cluster.policy)
@@ -286,7 +286,7 @@ pub(super) fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 
 /// Says what quitting does to the work on one cluster.
 fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> {
-    let observation = cluster.observation.as_deref();
+    let observation = cluster.observation();
     let mut sentences = Vec::new();
     let halfway = |work: String| format!("dropscale is still {work}, and would stop halfway.");
     if let Some(operation) = cluster.running_change() {

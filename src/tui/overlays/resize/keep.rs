@@ -22,7 +22,7 @@ impl Keep {
     pub fn of(serving: usize, context: &Context) -> Self {
         let cluster = context.cluster;
         let policy = &cluster.policy;
-        let Some(observation) = &cluster.observation else { return Self::Needless };
+        let Some(observation) = cluster.observation() else { return Self::Needless };
         let other = other_scaler(cluster);
         let removes_here = cluster.auto && policy.mode == ScalingMode::Auto;
         if serving <= policy.min || (!removes_here && other.is_none()) {

@@ -139,7 +139,7 @@ impl<'a> Proposal<'a> {
     /// Returns the clone that is not removed because it was taken out.
     pub fn refused_taken_out(&self) -> Option<DropletId> {
         let ProposedAction::Refused(refusal) = &self.step else { return None };
-        refusal.taken_out_clone(self.start.cluster.observation.as_ref()?)
+        refusal.taken_out_clone(self.start.cluster.observation()?)
     }
 
     /// Returns true if another minimum or maximum would help.

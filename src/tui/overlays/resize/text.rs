@@ -50,7 +50,7 @@ pub struct Text<'a> {
 impl<'a> Text<'a> {
     pub fn new(proposal: &'a Proposal<'a>, context: &'a Context<'a>) -> Self {
         let cluster = context.cluster;
-        let mut load = match (&cluster.observation, proposal.plan(), leaving_now(proposal)) {
+        let mut load = match (cluster.observation(), proposal.plan(), leaving_now(proposal)) {
             (Some(observation), _, Some(ids)) => {
                 LoadEstimate::without(ids, observation, &cluster.policy)
             }
@@ -60,7 +60,7 @@ impl<'a> Text<'a> {
             _ => None,
         };
 
-        if let Some(decision) = &cluster.decision {
+        if let Some(decision) = cluster.decision() {
             load = load.map(|load| load.following(decision));
         }
         if let Some(percent) = live_cpu_percent(context) {
@@ -247,7 +247,7 @@ impl<'a> Text<'a> {
         {
             return metric.format(percent);
         }
-        if let Some(decision) = &self.context.cluster.decision
+        if let Some(decision) = self.context.cluster.decision()
             && let Some(rule) = decision.rules.iter().find(|rule| rule.metric == metric)
             && let Some(expected) = rule.need.and_then(|need| need.expected(decision))
         {
@@ -258,7 +258,7 @@ impl<'a> Text<'a> {
 
     /// Says so if the current value was measured before the number of droplets changed.
     fn describe_basis(&self, metric: Metric) -> String {
-        let history = self.context.cluster.observation.iter().flat_map(|seen| &seen.history);
+        let history = self.context.cluster.observation().into_iter().flat_map(|seen| &seen.history);
         let newest = history.rev().find(|sample| sample.values.contains_key(&metric));
         if let (Some(sample), Some(serving)) = (newest, Figures::now(self.context).serving())
             && (sample.serving - serving as f64).abs() >= 0.5
@@ -369,7 +369,7 @@ impl<'a> Text<'a> {
         let cluster = self.context.cluster;
         let leaving = leaving_now(self.proposal)?;
         let assessment = self.context.cluster.assessment()?;
-        let observation = cluster.observation.as_ref()?;
+        let observation = cluster.observation()?;
         Some(assessment.removal_warning(leaving, observation, &cluster.policy)?.to_string())
     }
 

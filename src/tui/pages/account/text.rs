@@ -57,7 +57,7 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
 
 /// Says what the account has and what that costs, once it has been read.
 fn inventory(context: &Context) -> Option<Line<'static>> {
-    let observation = context.cluster.observation.as_ref()?;
+    let observation = context.cluster.observation()?;
     let account = context.state.account.as_ref()?;
 
     let regions: BTreeSet<&str> =
@@ -106,7 +106,7 @@ pub fn draw_heading(
     if group.balancer.as_ref().is_some_and(LoadBalancer::is_errored) {
         line.push_span(Span::styled("  ✗ load balancer has failed", theme.error));
     }
-    let mut notices = cluster.group_notices.iter();
+    let mut notices = cluster.group_notices().iter();
     if notices.any(|it| it.kind == NoticeKind::Pool && it.level == Level::Error) {
         line.push_span(Span::styled("  ✗ pool has failed", theme.error));
     }
@@ -125,7 +125,7 @@ pub fn draw_heading(
 
 /// Describes the server errors of a load balancer, unless they are known to be within the limit.
 fn describe_errors(context: &Context, cluster: &ClusterState) -> Option<Span<'static>> {
-    let observation = cluster.observation.as_ref()?;
+    let observation = cluster.observation()?;
     let (level, percent) = match ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy)
     {
         ErrorLevel::Tolerated => return None,

@@ -101,7 +101,7 @@ impl View for ClustersPage {
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
         let row = |cluster: &ClusterState| {
-            let seen = cluster.observation.as_deref();
+            let seen = cluster.observation();
             vec![
                 json!(cluster.spec.name),
                 json!(Status::of_cluster(&Context { cluster, ..*context }).text),
@@ -109,7 +109,7 @@ impl View for ClustersPage {
                 json!(seen.map(|seen| seen.serving().count())),
                 json!(cluster.auto),
                 json!(seen.map(|seen| seen.cost().monthly)),
-                json!(cluster.decision.as_ref().map(ToString::to_string)),
+                json!(cluster.decision().map(ToString::to_string)),
             ]
         };
         let names = ["name", "status", "droplets", "serving", "auto", "monthly", "decision"];

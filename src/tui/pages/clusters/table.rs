@@ -70,7 +70,7 @@ impl Column {
     fn cell(self, context: &Context, table_width: u16) -> Span<'static> {
         let cluster = context.cluster;
         let theme = context.theme();
-        match (self, &cluster.observation) {
+        match (self, cluster.observation()) {
             (Self::Name, _) => fit_name(&cluster.spec.name, (table_width / 4).into()).bold(),
             (Self::Status, _) => Status::of_cluster(context).span(theme),
             (Self::Serving | Self::Price, None) => Span::styled(UNKNOWN, theme.label),

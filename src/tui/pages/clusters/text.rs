@@ -39,7 +39,7 @@ pub fn activity(cluster: &Context, area: Rect) -> Vec<Line<'static>> {
 
 fn inventory(clusters: &[Context]) -> Line<'static> {
     let observations: Vec<_> =
-        clusters.iter().filter_map(|context| context.cluster.observation.as_ref()).collect();
+        clusters.iter().filter_map(|context| context.cluster.observation()).collect();
     let members = observations.iter().flat_map(|observation| &observation.members);
     let droplets = plural(members.clone().count(), "droplet");
     let cost = monthly(&Cost::sum(members.map(|member| member.droplet.size.price)));

@@ -109,7 +109,7 @@ fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
     let theme = context.theme();
     let droplet = &member.droplet;
     let observed_at =
-        context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+        context.cluster.observation().map_or(context.now, |observation| observation.at);
     let last_sample = member
         .last_sample
         .map_or_else(|| "none".to_owned(), |at| format!("{} old", age(elapsed(at, observed_at))));

@@ -104,14 +104,14 @@ impl DropletPage {
         let mut lines = notices(context, Some(self.id), MAX_NOTICES);
         // Findings only describe the present.
         if context.past().is_none() {
-            let findings = context.cluster.findings.iter();
+            let findings = context.cluster.findings().iter();
             let mut problems: Vec<(Level, Advice)> = Vec::new();
             for finding in findings.filter(|finding| finding.droplet == Some(self.id)) {
                 let is_worked_on = context.is_worked_on(self.id);
                 let text = if is_worked_on { finding.what().into() } else { finding.message() };
                 problems.push((finding.level(), text));
             }
-            if let Some(observation) = &context.cluster.observation
+            if let Some(observation) = context.cluster.observation()
                 && let Some(notice) = Notice::waiting_base(observation)
                 && notice.droplet == Some(self.id)
             {
@@ -244,7 +244,7 @@ impl View for DropletPage {
     }
 
     fn update(&mut self, context: &Context) -> Vec<Effect> {
-        if context.cluster.observation.is_none() || self.member(context).is_some() {
+        if context.cluster.observation().is_none() || self.member(context).is_some() {
             return Vec::new();
         }
         vec![Effect::Close, Effect::info("The droplet no longer exists")]

@@ -85,7 +85,7 @@ impl EventRow {
 
         if matches!(kind.whole(), Kind::Up | Kind::Down) {
             Wording { marked_by: start, text: context.sentence(reason), extra: result }
-        } else if kind == Kind::Recover {
+        } else if *kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
             Wording { marked_by: end, text: context.sentence(result), extra: "" }
         } else {

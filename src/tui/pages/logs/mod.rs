@@ -184,7 +184,7 @@ impl LogsPage {
         let cluster = context.cluster;
         let gets_requests = cluster.group.is_some() || cluster.spec.has_load_balancer();
         let is_read = self.answered_at.is_some_and(|at| elapsed(at, context.now) >= SILENT_AFTER);
-        if gets_requests && is_read { cluster.observation.as_deref() } else { None }
+        if gets_requests && is_read { cluster.observation() } else { None }
     }
 
     fn expected(&self, context: &Context) -> Expected {
@@ -313,7 +313,7 @@ impl LogsPage {
         let errors: BTreeMap<DropletId, usize> =
             counts.into_iter().map(|(origin, count)| (origin.id, count)).collect();
         let mut members: Vec<&Member> =
-            context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
+            context.cluster.observation().into_iter().flat_map(|seen| &seen.members).collect();
         // Droplets without lines have no count, and come last.
         members.sort_by_cached_key(|member| std::cmp::Reverse(errors.get(&member.droplet.id)));
 
@@ -360,7 +360,7 @@ impl LogsPage {
     /// Returns the name for the title, or `None` for a removed droplet.
     fn subject<'a>(&self, context: &Context<'a>) -> Option<&'a str> {
         let Some(id) = self.scope.droplet else { return Some("all droplets") };
-        Some(&context.cluster.observation.as_ref()?.droplet(id)?.name)
+        Some(&context.cluster.observation()?.droplet(id)?.name)
     }
 
     fn title(&self, context: &Context) -> String {
@@ -461,7 +461,7 @@ impl LogsPage {
     /// that their logs are missing.
     fn lacks_removed_droplets(&self, context: &Context) -> bool {
         let (Some(at), None) = (self.scope.moment, self.scope.droplet) else { return false };
-        let Some(observation) = &context.cluster.observation else { return false };
+        let Some(observation) = context.cluster.observation() else { return false };
         let left = observation.members.iter().filter(|it| it.droplet.created_at <= at).count();
         Figures::at(context, Some(at)).serving().is_some_and(|serving| serving > left)
     }

@@ -81,7 +81,7 @@ struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     fn new(context: Context<'a>) -> Option<Self> {
-        let observation = context.cluster.observation.as_deref()?;
+        let observation = context.cluster.observation()?;
         let release = observation.release.as_ref()?;
         let record = observation.release_record()?;
         let (new_version, old_version) = match release.state {
@@ -454,7 +454,7 @@ impl View for ReleasePage {
         }
 
         let mut hints = vec![(KeyAction::NewRelease, "new release")];
-        let rollback = context.cluster.observation.as_deref().and_then(Deployment::undo);
+        let rollback = context.cluster.observation().and_then(Deployment::undo);
         if rollback.is_some() || context.cluster.awaited_snapshot().is_some() {
             hints.push((KeyAction::RollBack, "roll back"));
         }
@@ -469,7 +469,7 @@ impl View for ReleasePage {
         let comparison = Comparison::new(*context);
         let lines = headline(comparison.as_ref(), context);
         // Nothing is known about releases before the first refresh.
-        let lines = if context.cluster.observation.is_some() { &lines[..] } else { &[] };
+        let lines = if context.cluster.observation().is_some() { &lines[..] } else { &[] };
         let rest = draw_notes(frame, area, context, SENTENCE_ROWS, lines);
 
         match comparison {
@@ -503,7 +503,7 @@ fn headline(comparison: Option<&Comparison>, context: &Context) -> Vec<Line<'sta
 }
 
 fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
-    let Some(observation) = &context.cluster.observation else { return Vec::new() };
+    let Some(observation) = context.cluster.observation() else { return Vec::new() };
     let mut lines = Vec::new();
     for (image, details) in describe_snapshots(observation) {
         let name = format!("{:<VERSION_WIDTH$}  ", image.name).bold();

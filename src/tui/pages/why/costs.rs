@@ -44,7 +44,7 @@ fn stretches(context: &Context, end: Timestamp) -> Vec<Stretch> {
 
 fn counts_from_records(context: &Context) -> Vec<Sample> {
     let log = &context.cluster.log;
-    let current = context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
+    let current = context.cluster.observation().map_or(0, |seen| seen.count());
     // Scaling may fail, so its result is the count from which the next record starts.
     let results = log.iter().skip(1).map(|next| next.from).chain([current]);
     log.iter()
@@ -73,7 +73,7 @@ fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Lin
         vec![fact(theme, "Droplets", format!("{least:.0} to {most:.0}, {mean:.1} on average"))];
 
     if total >= MIN_TIME_FOR_SAVINGS
-        && let Some(price) = context.cluster.observation.as_deref().and_then(mean_price)
+        && let Some(price) = context.cluster.observation().and_then(mean_price)
     {
         lines.extend(cost_lines(context, mean, most, price.monthly));
     }

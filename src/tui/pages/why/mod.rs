@@ -114,7 +114,7 @@ fn arrange(page: &WhyPage, context: &Context, Rect { width, height, .. }: Rect) 
     let mut panels = Vec::new();
     add_row(&mut panels, [problem_list(page, context), Panel::default()], width, width);
 
-    if let Some(decision) = &context.cluster.decision {
+    if let Some(decision) = context.cluster.decision() {
         let ruler = ruler::panel(context, decision, text_width(width));
         add_row(&mut panels, [ruler, Panel::default()], width, width);
 
@@ -234,7 +234,7 @@ impl View for WhyPage {
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
-        let decision = context.cluster.decision.as_deref()?;
+        let decision = context.cluster.decision()?;
         let row = |rule: &Rule| {
             let [value, down, up, target] =
                 [rule.value, rule.down, rule.up, rule.target].map(|value| json!(value));

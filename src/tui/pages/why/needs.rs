@@ -108,7 +108,7 @@ fn reserve_rows(context: &Context, decision: &Decision, need: &Need) -> Vec<Row<
             Some(forecast) if forecast.later.is_some() => {
                 Row::new("Later", "may be needed soon".to_owned(), kept)
             }
-            Some(_) => Row::new("Kept", explain_wait(context.cluster.observation.as_deref()), kept),
+            Some(_) => Row::new("Kept", explain_wait(context.cluster.observation()), kept),
             None => Row::new(
                 "Recently",
                 format!("needed {} ago", age(elapsed(need.recent_at, decision.at))),
@@ -138,7 +138,7 @@ fn forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> 
 }
 
 fn unused_forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> {
-    let observation = context.cluster.observation.as_ref()?;
+    let observation = context.cluster.observation()?;
     let why = UnusedForecast::find(decision, observation, &context.cluster.policy)?;
     let remark = Span::styled(why.to_string(), context.theme().label);
     Some(Row { label: "Forecast", detail: "not in use".to_owned(), demand: Demand::Remark(remark) })
@@ -146,7 +146,7 @@ fn unused_forecast_row(context: &Context, decision: &Decision) -> Option<Row<'st
 
 fn minimum_row(context: &Context) -> Row<'static> {
     let mut detail = String::new();
-    if let Some(observation) = &context.cluster.observation
+    if let Some(observation) = context.cluster.observation()
         && let Some(limits) = observation.temporary_limits()
         && limits.min > 0
     {

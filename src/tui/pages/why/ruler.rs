@@ -188,7 +188,7 @@ fn remarks(context: &Context, ruler: &Ruler) -> Vec<Line<'static>> {
         }
     }
 
-    if let Some(observation) = &context.cluster.observation
+    if let Some(observation) = context.cluster.observation()
         && let Some((at, limits)) = context.cluster.policy.next_limits(observation)
     {
         let text = format!("{limits} from {}", at.strftime("%a %H:%M %Z"));
@@ -213,7 +213,7 @@ fn describe_hold(Hold { cause: why, end }: &Hold, context: &Context) -> String {
 
 /// The title only counts the droplets that serve, whereas the maximum counts all.
 fn describe_idle_droplets(context: &Context) -> String {
-    let Some(observation) = &context.cluster.observation else { return String::new() };
+    let Some(observation) = context.cluster.observation() else { return String::new() };
     match observation.count().saturating_sub(observation.serving().count()) {
         0 => String::new(),
         idle => format!(", counting {idle} not serving"),

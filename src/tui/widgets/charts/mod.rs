@@ -388,7 +388,7 @@ pub fn describe_limits(context: &Context) -> Option<String> {
         return None;
     }
     let range = format!("{} to {}", cluster.policy.min, cluster.policy.max);
-    let Some(observation) = &cluster.observation else { return Some(format!("{range} allowed")) };
+    let Some(observation) = cluster.observation() else { return Some(format!("{range} allowed")) };
 
     let uses_extra =
         observation.extra_places() == 1 && observation.count() == cluster.policy.max + 1;

@@ -113,7 +113,7 @@ impl<'a> DropletTable<'a> {
 
     /// Returns the height with one row for each droplet.
     pub fn height(&self, frame: &Frame) -> u16 {
-        let unfiltered = self.context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
+        let unfiltered = self.context.cluster.observation().map_or(0, |seen| seen.count());
         let count = self.members.len().max(unfiltered.clamp(1, KEPT_BY_FILTER));
         let around = if has_border(frame) { 3 } else { 2 };
         u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)
@@ -265,7 +265,7 @@ impl<'a> DropletTable<'a> {
     }
 
     fn counts(&self) -> Line<'static> {
-        let text = match &self.context.cluster.observation {
+        let text = match self.context.cluster.observation() {
             Some(seen) if self.is_filtered() => {
                 format!("{} of {}", self.members.len(), seen.count())
             }
@@ -291,7 +291,7 @@ impl<'a> DropletTable<'a> {
     }
 
     fn explain_emptiness(&self) -> &'static str {
-        match &self.context.cluster.observation {
+        match self.context.cluster.observation() {
             None => "Reading the cluster …",
             Some(observation) if observation.members.is_empty() => "This cluster has no droplets",
             Some(_) => "No droplet matches the filter",
@@ -378,7 +378,7 @@ impl<'a> DropletTable<'a> {
     fn note(&self, member: &Member) -> String {
         let id = member.droplet.id;
         if self.column_set == ColumnSet::Account {
-            let findings = self.context.cluster.findings.iter();
+            let findings = self.context.cluster.findings().iter();
             let text = findings
                 .filter(|finding| finding.droplet == Some(id))
                 .find_map(|finding| label(&finding.kind));
@@ -407,7 +407,7 @@ impl<'a> DropletTable<'a> {
 
     /// Returns the median of what the other rows show.
     fn median_of_others(&self, member: &Member, metric: Metric) -> Option<f64> {
-        let observation = self.context.cluster.observation.as_ref()?;
+        let observation = self.context.cluster.observation()?;
         let others = observation.serving().filter(|other| other.droplet.id != member.droplet.id);
         quantile(
             others.filter_map(|other| Value::of_droplet(self.context, metric, other).get()),
@@ -517,7 +517,7 @@ impl<'a> DropletTable<'a> {
 
     /// Returns true if a release has left the droplets with different versions.
     fn has_versions(&self) -> bool {
-        let Some(observation) = &self.context.cluster.observation else { return false };
+        let Some(observation) = self.context.cluster.observation() else { return false };
         if observation.release.is_none() {
             return false;
         }
@@ -591,12 +591,12 @@ fn chart_area(metric: Metric, column: Rect) -> Option<Rect> {
 }
 
 fn version(member: &Member, context: &Context) -> Option<String> {
-    let observation = context.cluster.observation.as_ref()?;
+    let observation = context.cluster.observation()?;
     Some(observation.image_name(observation.image_of(member)?))
 }
 
 fn observed_at(context: &Context) -> Timestamp {
-    context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at)
+    context.cluster.observation().map_or(context.now, |observation| observation.at)
 }
 
 /// Returns the droplets as they are listed, with all columns.
@@ -614,8 +614,7 @@ pub fn droplet_records(context: &Context) -> Records {
 
 fn exported_value(table: &DropletTable, member: &Member, column: Column) -> serde_json::Value {
     let context = table.context;
-    let is_stuck =
-        context.cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member));
+    let is_stuck = context.cluster.observation().is_some_and(|seen| seen.is_set_aside(member));
     let droplet = &member.droplet;
     match column {
         Column::Name => json!(droplet.name),

@@ -155,7 +155,7 @@ impl Living {
                 1 => {
                     let clones: Vec<_> = {
                         let state = handle.state.borrow();
-                        let seen = state.clusters[0].observation.clone();
+                        let seen = state.clusters[0].observation();
                         seen.map(|seen| seen.members.iter().map(|m| m.droplet.id).collect())
                             .unwrap_or_default()
                     };

@@ -60,7 +60,7 @@ impl Interface {
     /// Returns the droplets that had these names when they were read. People also rename them.
     fn droplets_named_in(&self, names: &[String]) -> BTreeSet<u64> {
         let state = self.control_loop.state.borrow();
-        let members = state.clusters[0].observation.iter().flat_map(|seen| &seen.members);
+        let members = state.clusters[0].observation().into_iter().flat_map(|seen| &seen.members);
         let matching = members.filter(|member| names.contains(&member.droplet.name));
         matching.map(|member| member.droplet.id.0).collect()
     }

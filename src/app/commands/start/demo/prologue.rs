@@ -283,7 +283,7 @@ mod tests {
 
     fn read_past(recorder: &Recorder, cluster: &ClusterState, now: Timestamp) -> RecordedPast {
         let folder = recorder.state_folder();
-        let account = cluster.observation.as_ref().unwrap().account_id.as_deref();
+        let account = cluster.observation().unwrap().account_id.as_deref();
         let key = recorder.key(&cluster.spec.name, account);
         let mut recording = RecordedPeriod::default();
         recording.read(folder, key, [0, i64::MAX]).unwrap();

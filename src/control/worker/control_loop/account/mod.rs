@@ -363,12 +363,11 @@ impl AccountTask {
                 cluster.history = Arc::default();
             }
 
-            cluster.observation = Some(Arc::new(observation));
-            cluster.findings = Arc::new(findings);
-            cluster.group_notices = Arc::new(notices);
-            cluster.assess();
+            cluster.report_on_group(observation, WatchedProblems { findings, notices });
         }
-        Arc::make_mut(&mut watched[WHOLE_ACCOUNT].group_notices).extend(group_errors);
+        if let Some(report) = &mut watched[WHOLE_ACCOUNT].group_report {
+            Arc::make_mut(&mut report.notices).extend(group_errors);
+        }
     }
 
     fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolEvent>, CloudError>) {

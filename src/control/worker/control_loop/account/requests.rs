@@ -98,7 +98,7 @@ impl AccountTask {
     }
 
     fn fetch_metrics(&mut self, focus: usize) {
-        let Some(account) = &self.state.watched[WHOLE_ACCOUNT].observation else { return };
+        let Some(account) = self.state.watched[WHOLE_ACCOUNT].observation() else { return };
         let interest = self.interest(focus);
         let cloud = Arc::clone(&self.cloud);
         let now = cloud.clock().now();
@@ -127,7 +127,8 @@ impl AccountTask {
     fn estimate(&mut self, index: usize) {
         let cluster = &self.state.watched[index];
         let Some(group) = cluster.group.clone() else { return };
-        let Some(observation) = cluster.observation.clone() else { return };
+        let Some(report) = &cluster.group_report else { return };
+        let observation = Arc::clone(&report.observation);
         let spec = Arc::clone(&cluster.spec);
         if self.state.savings.contains_key(&group.id) || !self.state.can_estimate(&group) {
             return;

@@ -14,7 +14,7 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
     let observation = &evaluation.observation;
     let mut events = Vec::new();
 
-    let was_releasing = previous.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+    let was_releasing = previous.observation().is_some_and(|seen| seen.releasing.is_some());
     if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
         let end = describe_end_briefly(observation, &previous.spec);
         // Word this differently from the releasing process. Otherwise a shared recording would keep
@@ -23,13 +23,13 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
     }
 
     let has_pause_ended =
-        previous.findings.iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
+        previous.findings().iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
     if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
         let text = "Autoscaling is no longer paused".to_owned();
         events.push(EventKind::FindingResolved { droplet: None, text });
     }
 
-    for finding in previous.findings.iter() {
+    for finding in previous.findings().iter() {
         if matches!(finding.kind, FindingKind::TakenOut)
             && let Some(member) = finding.droplet.and_then(|id| observation.member(id))
             && member.attached
@@ -53,7 +53,7 @@ fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
         return true;
     }
 
-    let Some(observation) = &state.observation else { return false };
+    let Some(observation) = state.observation() else { return false };
     let newest_first = state.events.iter().rev();
     let mut recent = newest_first.take_while(|event| elapsed(event.at, observation.at) <= MAX_LAG);
     recent.any(

@@ -21,7 +21,7 @@ impl ClusterTask<'_> {
         let is_enabled = self.state.auto && self.inbox.policy.fast_path;
         if is_enabled
             && let Some(source) = &self.shared.live
-            && let Some(observation) = &self.state.observation
+            && let Some(observation) = self.state.observation()
         {
             let fast_path = self.fast_path.get_or_insert_with(|| {
                 let clock = Arc::new(self.shared.cloud.clock().clone());

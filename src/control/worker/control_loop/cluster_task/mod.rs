@@ -329,7 +329,7 @@ impl<'a> ClusterTask<'a> {
     /// Tells other machines whether this one scales the cluster, if autoscaling is on here.
     fn announce(&self, autoscaling: Autoscaling) -> impl Future<Output = ()> + Send + use<> {
         let may_scale = self.may_scale();
-        let observation = self.state.observation.clone();
+        let observation = self.state.evaluation.as_ref().map(|it| Arc::clone(&it.observation));
         let cloud = Arc::clone(&self.shared.cloud);
         let spec = Arc::clone(&self.state.spec);
         let policy = Arc::clone(&self.inbox.policy);
@@ -422,7 +422,8 @@ impl<'a> ClusterTask<'a> {
         self.log_changes(evaluation);
         self.count_arrivals(observation);
 
-        self.state.set_evaluation(evaluation.clone());
+        self.state.evaluation = Some(evaluation.clone());
+        self.state.policy = Arc::clone(&evaluation.policy);
         // The interface also needs the limits that come next.
         Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
         if self.state.log != *controller.observer.records() {
@@ -527,10 +528,10 @@ impl<'a> ClusterTask<'a> {
     }
 
     fn update_bill(&mut self) {
-        self.state.bill =
-            self.state.observation.as_ref().map(|observation| {
-                Bill::new(observation, &self.state.spec, self.invoice.as_deref())
-            });
+        self.state.bill = self
+            .state
+            .observation()
+            .map(|observation| Bill::new(observation, &self.state.spec, self.invoice.as_deref()));
         self.needs_publish = true;
     }
 

@@ -322,7 +322,7 @@ impl ClusterTask<'_> {
         }
 
         if operation.kind.is_release_step()
-            && let Some(observation) = &self.state.observation
+            && let Some(observation) = self.state.observation()
             && let Some(release) = observation.release_record()
             && release.has_failed()
         {

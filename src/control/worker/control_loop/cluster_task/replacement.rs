@@ -83,7 +83,7 @@ impl ClusterTask<'_> {
         if let Some(running) = &self.inbox.replacement {
             return Err(format!("the replacement of {} is still running", running.droplet.name));
         }
-        let droplet = self.state.observation.as_ref().and_then(|cluster| cluster.droplet(id));
+        let droplet = self.state.observation().and_then(|cluster| cluster.droplet(id));
         droplet.cloned().ok_or_else(|| format!("droplet {id} is not in the cluster"))
     }
 

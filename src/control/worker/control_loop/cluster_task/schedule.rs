@@ -33,7 +33,7 @@ impl ClusterTask<'_> {
         let timing = &self.state.spec.timing;
         let awaits_lock = self.inbox.queue.needs_lock();
         // Autoscaling goes on as soon as a person on another machine has had their turn.
-        let observation = self.state.observation.as_ref();
+        let observation = self.state.observation();
         let awaits_person = self.state.auto
             && observation.is_some_and(|seen| seen.waiting_person(&self.state.spec).is_some());
         let interval = if self.operation.is_some() || awaits_lock || awaits_person {
@@ -54,11 +54,8 @@ impl ClusterTask<'_> {
     /// Returns the refresh interval during an operation. It is longer for many clones and for
     /// releases, which need the requests themselves, and during a long wait, when nothing changes.
     fn interval_during_operation(&self) -> Duration {
-        let is_releasing = self
-            .state
-            .observation
-            .as_ref()
-            .is_some_and(|observation| observation.releasing.is_some());
+        let is_releasing =
+            self.state.observation().is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
         let is_urgent = self.inbox.queue.get(Lane::Change).is_some_and(WaitingChange::is_urgent);
@@ -96,7 +93,7 @@ impl ClusterTask<'_> {
     fn next_regular_refresh(&self) -> Instant {
         let interval = self.refresh_interval();
         // Refreshing a large cluster takes a good part of its interval.
-        let stretched = match &self.state.observation {
+        let stretched = match self.state.observation() {
             Some(observation) => observation.refresh_interval(interval),
             None => interval,
         };

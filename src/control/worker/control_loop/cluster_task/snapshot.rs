@@ -24,7 +24,7 @@ impl ClusterTask<'_> {
         let release = self.inbox.queue.get(Lane::Snapshot);
         let Some(deployment) = release.and_then(WaitingChange::awaited_snapshot) else { return };
 
-        if let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member) {
+        if let Some(base) = self.state.observation().and_then(Observation::base_member) {
             self.start_snapshot(base.droplet.clone(), deployment.clone());
         } else {
             self.fail_snapshot(EventKind::OperationDropped(Kind::Deploy));
@@ -92,7 +92,7 @@ impl ClusterTask<'_> {
         };
 
         let state = &self.state;
-        *text = match (&end.errors[..], &state.observation) {
+        *text = match (&end.errors[..], state.observation()) {
             ([OperationError::Refused(refusal)], Some(observation)) => {
                 deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
             }

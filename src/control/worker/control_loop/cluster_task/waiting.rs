@@ -90,7 +90,7 @@ impl ClusterTask<'_> {
             }
             self.inbox.queue.start_due(lane, recovery)
         } else {
-            let (verb, object) = entry.change.action(self.state.observation.as_deref());
+            let (verb, object) = entry.change.action(self.state.observation());
             let name = capitalize(&verb.ongoing(&object));
             let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
             self.log(notice(Level::Warning, text));
@@ -162,13 +162,13 @@ impl ClusterTask<'_> {
             return self.keep_count(resize);
         }
 
-        let droplet = change.droplet().and_then(|id| self.state.observation.as_ref()?.droplet(id));
+        let droplet = change.droplet().and_then(|id| self.state.observation()?.droplet(id));
         self.runner.record_cancellation(change.kind(), droplet, why);
         let event = match (why, change.awaited_snapshot()) {
             // The caller has reported these, with their cause.
             (Cancellation::Unconfirmed | Cancellation::FailedSnapshot, _) => return,
             (Cancellation::Withdrawn, _) => {
-                let (verb, object) = change.action(self.state.observation.as_deref());
+                let (verb, object) = change.action(self.state.observation());
                 notice(Level::Info, format!("A change was withdrawn: {}", verb.imperative(&object)))
             }
             (Cancellation::Crash, _) | (_, None) => EventKind::OperationDropped(change.kind()),
@@ -194,7 +194,7 @@ impl ClusterTask<'_> {
     /// Writes the limits of a resize that has started, unless somebody has set others meanwhile.
     fn keep_count(&mut self, resize: &Resize) {
         let Some(limits) = resize.keep else { return };
-        let Some(observation) = &self.state.observation else { return };
+        let Some(observation) = self.state.observation() else { return };
 
         if observation.temporary_limits().is_some() || limits.until <= observation.at {
             self.log(EventKind::OperationDropped(Kind::Limit));
@@ -246,7 +246,7 @@ impl ClusterTask<'_> {
 
     fn limit_warning(&self, change: &Change) -> Option<Warning> {
         let absent = change.absent_droplet()?;
-        self.state.assessment()?.limit_warning(&[absent], self.state.observation.as_ref()?)
+        self.state.assessment()?.limit_warning(&[absent], self.state.observation()?)
     }
 
     /// Tells the holder of the lock who waits for it.
@@ -269,7 +269,7 @@ impl ClusterTask<'_> {
 
         let is_written =
             self.inbox.waiting_tag.as_ref().is_some_and(|(_, written)| *written == urgency);
-        let base = self.state.observation.as_ref().and_then(|observation| observation.base);
+        let base = self.state.observation().and_then(|observation| observation.base);
         if needs_lock
             && is_behind_others
             && !is_written
@@ -298,7 +298,7 @@ impl ClusterTask<'_> {
 
 /// Returns true if a change waits for clones. A number of droplets also does until any are known.
 fn awaits_clones(change: &WaitingChange, state: &ClusterState) -> bool {
-    let is_unread = change.resize().is_some() && state.observation.is_none();
+    let is_unread = change.resize().is_some() && state.observation().is_none();
     is_unread || state.wait_for_clones(change).is_some()
 }
 
