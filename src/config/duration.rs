@@ -4,70 +4,23 @@ use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo};
 
-/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d`, `7 days` or
-/// `half an hour`.
+/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d` or `7 days`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     if let Ok(seconds) = text.parse() {
         return Ok(Duration::from_secs(seconds));
     }
-    if let Some(duration) = parse_span(text) {
-        return Ok(duration);
-    }
-    if let Some(rewritten) = spell_out(text)
-        && let Some(duration) = parse_span(&rewritten)
-    {
-        return Ok(duration);
-    }
-    Err(format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
+
+    // The minutes of `1h30` must have two digits, because `1h5` could be meant as 1.5 hours.
+    let ends_in_minutes = matches!(text.as_bytes(), [.., b'h', b'0'..=b'9', b'0'..=b'9']);
+    let last_unit = if ends_in_minutes { "m" } else { "" };
+    parse_span(&format!("{text}{last_unit}"))
+        .ok_or_else(|| format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
 }
 
 fn parse_span(text: &str) -> Option<Duration> {
     let span: Span = text.parse().ok()?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
-}
-
-/// Rewrites informal durations, such as `half an hour`, into a form that `Span` can parse.
-fn spell_out(text: &str) -> Option<String> {
-    // Refuse `1M`, because many programs read it as a month instead of a minute.
-    let is_unclear = text.split(|c: char| !c.is_alphabetic()).any(|word| word == "M");
-    if is_unclear {
-        return None;
-    }
-
-    let text = text.to_lowercase().replace(" and ", " ");
-    if text == "half an hour" {
-        return Some("30m".to_owned());
-    }
-    for article in ["a ", "an ", "one "] {
-        if let Some(unit) = text.strip_prefix(article) {
-            return Some(format!("1 {unit}"));
-        }
-    }
-    // `Span` has no fractions of days.
-    for unit in ["d", "days"] {
-        if let Some(number) = text.strip_suffix(unit)
-            && let Ok(days) = number.trim().parse::<f64>()
-        {
-            return Some(format!("{:.6}h", days * 24.0));
-        }
-    }
-
-    add_last_unit(text)
-}
-
-/// Turns `1h30` into `1h30m`, and `1m30` into `1m30s`. The last number must have two digits,
-/// because `1h5` could be meant as 1.5 hours.
-fn add_last_unit(text: String) -> Option<String> {
-    let before_digits = text.trim_end_matches(|c: char| c.is_ascii_digit());
-    let last_unit = before_digits.chars().last()?;
-    let digit_count = text.len() - before_digits.len();
-    let unit = match (last_unit, digit_count) {
-        ('h', 2) => "m",
-        ('m', 2) => "s",
-        _ => "",
-    };
-    Some(text + unit)
 }
 
 #[cfg(test)]
@@ -95,10 +48,7 @@ mod tests {
             ("90 seconds", 90),
             ("5 min", 300),
             ("1h30", 5400),
-            ("2 Hours and 1 minute", 7260),
-            ("half an hour", 1800),
-            ("a day", 86_400),
-            ("1.5d", 129_600),
+            ("1.5h", 5400),
         ] {
             assert_eq!(parse_duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         }

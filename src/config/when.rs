@@ -596,7 +596,7 @@ mod tests {
                 "12:00 America/New_York|09:00-08:00|17:00 +0000|@1795712400|now+5h|for 5 hours|in \
                  5h",
             ),
-            ("26-11-26 14:30", "1h30|1H30|1.5h|1 hour and 30 minutes|90 Minutes|+90m"),
+            ("26-11-26 14:30", "1h30|1.5h|1 hour 30 minutes|90 minutes|+90m"),
             (
                 "26-11-27 06:00",
                 "tomorrow 06:00|Tomorrow at 6am|6am tomorrow|6am|fri 6:00|Friday, 6 am|27 Nov \
@@ -642,7 +642,7 @@ mod tests {
     fn a_start_is_the_last_such_time() {
         for (expected, texts) in [
             ("26-11-25 18:00", "6pm|yesterday 18:00|wed 6pm|Nov 25 18:00:00|17:00 UTC"),
-            ("26-11-26 12:00", "an hour ago|last hour|now-1h|-1h|01:00:00|noon"),
+            ("26-11-26 12:00", "1 hour ago|last hour|now-1h|-1h|01:00:00|noon"),
             ("26-11-26 00:00", "today|thursday"),
             ("26-11-19 00:00", "last thursday"),
             ("25-12-24 00:00", "24 December"),
@@ -659,6 +659,11 @@ mod tests {
                      2026-11-27 6pm|1M|1 month|1h ago|-1h|24:00";
         for text in texts.split('|') {
             assert!(resolve(text, TimeUse::Until).is_err(), "{text}");
+        }
+        for text in ["1H30", "1m30", "1.5d", "2 Hours", "a day", "half an hour", "an hour ago"] {
+            for purpose in [TimeUse::Since, TimeUse::Until, TimeUse::Pause] {
+                assert!(resolve(text, purpose).is_err(), "{text}");
+            }
         }
         assert!(resolve("tomorrow", TimeUse::Since).unwrap_err().contains("future"));
         assert!(resolve("6pm IST", TimeUse::Until).unwrap_err().contains("several zones"));
