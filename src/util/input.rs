@@ -1,14 +1,20 @@
-//! Decodes files in UTF-8, UTF-16 or Windows-1252 while they are read, and limits their size.
+//! Decodes files while they are read, and limits their size.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::UTF_8;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 /// How much of a file is read to find out its format.
 const HEAD_BYTES: u64 = 64 * 1024;
+
+/// Converts a file with a byte-order mark to UTF-8. In other files, each byte that is not UTF-8
+/// becomes U+FFFD.
+pub fn decode(input: impl Read) -> impl Read {
+    DecodeReaderBytesBuilder::new().encoding(Some(UTF_8)).bom_override(true).build(input)
+}
 
 pub struct Text<R> {
     /// The first lines of the file, from which its format can be detected.
@@ -16,14 +22,29 @@ pub struct Text<R> {
     pub reader: R,
 }
 
-impl<R: Read> Text<R> {
-    /// Converts line ends to LF if the file uses only CR.
-    pub fn with_line_feeds(self) -> Text<impl Read> {
-        let lines = self.head.trim_end();
-        let has_only_cr = lines.contains('\r') && !lines.contains('\n');
-        let head = if has_only_cr { self.head.replace('\r', "\n") } else { self.head };
-        Text { head, reader: LineFeedReader { input: self.reader, has_only_cr } }
+/// Reads the head of a decoded file. Its line ends become LF if it uses only CR.
+pub fn read_head(mut input: impl Read) -> io::Result<Text<impl Read>> {
+    let mut bytes = Vec::new();
+    input.by_ref().take(HEAD_BYTES).read_to_end(&mut bytes)?;
+    let mut head = String::from_utf8_lossy(complete_lines(&bytes)).into_owned();
+
+    let lines = head.trim_end();
+    let has_only_cr = lines.contains('\r') && !lines.contains('\n');
+    if has_only_cr {
+        head = head.replace('\r', "\n");
     }
+
+    let reader = LineFeedReader { input: Cursor::new(bytes).chain(input), has_only_cr };
+    Ok(Text { head, reader })
+}
+
+/// Leaves out the last line of a file's head if it may have been cut off.
+fn complete_lines(head: &[u8]) -> &[u8] {
+    let is_whole_file = (head.len() as u64) < HEAD_BYTES;
+    if !is_whole_file && let Some(end) = head.iter().rposition(|byte| *byte == b'\n') {
+        return &head[..end];
+    }
+    head
 }
 
 struct LineFeedReader<R> {
@@ -43,57 +64,9 @@ impl<R: Read> Read for LineFeedReader<R> {
     }
 }
 
-pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
-    let mut raw_head = Vec::new();
-    input.by_ref().take(HEAD_BYTES).read_to_end(&mut raw_head)?;
-    let encoding = detect_encoding(&raw_head);
-    let whole_input = Cursor::new(raw_head).chain(input);
-    let mut reader = DecodeReaderBytesBuilder::new()
-        .encoding(Some(encoding))
-        .bom_override(true)
-        .build(whole_input);
-
-    let mut head = Vec::new();
-    reader.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-    if head.contains(&0) {
-        return Err(io::Error::other(
-            "this is not a text file. Save a spreadsheet as CSV, and unpack a compressed file",
-        ));
-    }
-
-    Ok(Text {
-        head: String::from_utf8_lossy(complete_lines(&head)).into_owned(),
-        reader: Cursor::new(head).chain(reader),
-    })
-}
-
-/// Leaves out the last line of a file's head if it may have been cut off.
-fn complete_lines(head: &[u8]) -> &[u8] {
-    let is_whole_file = (head.len() as u64) < HEAD_BYTES;
-    if !is_whole_file && let Some(end) = head.iter().rposition(|byte| *byte == b'\n') {
-        return &head[..end];
-    }
-    head
-}
-
-/// Returns the encoding of a file without a byte-order mark.
-fn detect_encoding(head: &[u8]) -> &'static Encoding {
-    let is_utf8 = match std::str::from_utf8(head) {
-        Ok(_) => true,
-        // The head may end in the middle of a character.
-        Err(error) => error.error_len().is_none(),
-    };
-    match head {
-        [0, low, ..] if *low != 0 => UTF_16BE,
-        [low, 0, ..] if *low != 0 => UTF_16LE,
-        _ if is_utf8 => UTF_8,
-        _ => WINDOWS_1252,
-    }
-}
-
 /// Reads a file that a person has written, of 1 MiB at most.
 pub fn read_small_file(path: &Path) -> io::Result<String> {
-    io::read_to_string(decode(LimitedReader::new(File::open(path)?, 1, 1))?.reader)
+    io::read_to_string(decode(LimitedReader::new(File::open(path)?, 1, 1)))
 }
 
 /// Replaces each lone CR with LF. Some programs for the Mac end their lines with only CR.
@@ -144,43 +117,11 @@ fn check_size(what: &str, bytes: usize, max_mib: usize) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn text(bytes: &[u8]) -> String {
-        let mut decoded = String::new();
-        decode(bytes).unwrap().reader.read_to_string(&mut decoded).unwrap();
-        decoded
-    }
-
-    #[test]
-    fn all_encodings_give_the_same_text() {
-        let expected = "Zugriffe für web\n1";
-        let utf_16 = |order: fn(u16) -> [u8; 2], mark: &str| -> Vec<u8> {
-            format!("{mark}{expected}").encode_utf16().flat_map(order).collect()
-        };
-        for bytes in [
-            b"Zugriffe f\xc3\xbcr web\n1".to_vec(),
-            b"\xef\xbb\xbfZugriffe f\xc3\xbcr web\n1".to_vec(),
-            b"Zugriffe f\xfcr web\n1".to_vec(),
-            utf_16(u16::to_le_bytes, "\u{feff}"),
-            utf_16(u16::to_be_bytes, "\u{feff}"),
-            utf_16(u16::to_le_bytes, ""),
-            utf_16(u16::to_be_bytes, ""),
-        ] {
-            assert_eq!(text(&bytes), expected, "{bytes:?}");
-        }
-    }
-
     #[test]
     fn a_long_file_is_complete() {
         let long = "2026-03-02 00:00,1813\n".repeat(10_000);
-        let head = decode(long.as_bytes()).unwrap().head;
+        let Text { head, reader } = read_head(long.as_bytes()).unwrap();
         assert!(head.ends_with("1813") && head.len() < long.len());
-        assert_eq!(text(long.as_bytes()), long);
-    }
-
-    #[test]
-    fn other_files_are_rejected() {
-        for bytes in [&b"PK\x03\x04\x14\x00\x06\x00"[..], b"\x1f\x8b\x08\x00\x00\x00\x00\x00"] {
-            assert!(decode(bytes).is_err());
-        }
+        assert_eq!(io::read_to_string(reader).unwrap(), long);
     }
 }

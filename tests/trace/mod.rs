@@ -1,5 +1,6 @@
 //! Files with recorded traffic, as other programs write them. All samples are invented.
 
+mod encodings;
 mod logs;
 mod requests;
 mod series;

@@ -5,6 +5,7 @@ use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::Offset;
 
 use super::options::DateOrder::{self, DayFirst, MonthFirst};
+use super::title::is_letter;
 
 /// Returns true for a date in any format.
 pub fn is_date(cell: &str) -> bool {
@@ -95,7 +96,9 @@ impl<'a> DateParts<'a> {
             if follows_first_number {
                 parts.separator = run.chars().next();
             }
-            for word in run.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty()) {
+            // At the edge of a word, U+FFFD is what remains of a no-break space.
+            let words = run.split(|c| !is_letter(c)).map(|word| word.trim_matches('\u{fffd}'));
+            for word in words.filter(|word| !word.is_empty()) {
                 parts.add_word(word)?;
             }
         }
@@ -179,7 +182,7 @@ fn is_weekday(word: &str) -> bool {
 fn parse_month(word: &str) -> Option<i8> {
     let start: String = word.chars().take(3).collect();
     match start.as_str() {
-        "mär" | "mrz" => Some(3),
+        "mär" | "m\u{fffd}r" | "mrz" => Some(3),
         "mai" => Some(5),
         "okt" => Some(10),
         "dez" => Some(12),

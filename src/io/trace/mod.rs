@@ -36,7 +36,7 @@ pub(crate) use source::TraceSource;
 use table::Separators;
 
 use crate::model::cluster::{Sample, elapsed, format_duration};
-use crate::util::input::{LimitedReader, decode};
+use crate::util::input::{LimitedReader, decode, read_head};
 use crate::util::text::group_digits;
 
 /// The largest CSV file, and the longest line. An access log can be larger, because it is only
@@ -89,14 +89,28 @@ pub(crate) fn read_with_source(
     input: impl Read,
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
-    let text = decode(zeros::skip_zeros(input)?)?.with_line_feeds();
+    let text = read_head(zeros::skip_zeros(decode(input)))?;
     let head = &text.head;
+    if is_binary(head) {
+        return Err(TraceError::new(
+            "this is not a text file. Save a spreadsheet as CSV, and unpack a compressed file",
+        ));
+    }
+
     match AccessLog::find(head) {
         Some(log) if log.is_unmistakable() => log.read(text.reader, options),
         log if report::is_json(head) => read_json(text.reader, head, log, options),
         Some(log) if !is_csv(head, options) => log.read(text.reader, options),
         _ => read_csv(text.reader, head, options).map_err(|error| explain_refusal(error, head)),
     }
+}
+
+/// Returns true for a file that is not text. In compressed data, a tenth of the bytes are control
+/// characters, while a log has only a few besides those for spacing and colours.
+fn is_binary(head: &str) -> bool {
+    let controls =
+        head.matches(|c| matches!(c, '\x01'..='\x06' | '\x0e'..='\x1a' | '\x1c'..='\x1f'));
+    controls.count() * 50 > head.chars().count()
 }
 
 fn explain_refusal(error: TraceError, head: &str) -> TraceError {

@@ -82,11 +82,14 @@ fn split_factor(suffix: &str) -> (Option<f64>, &str) {
     (Some(factor), suffix[word.len()..].trim_start())
 }
 
+/// U+FFFD is what remains of `’` or a no-break space in a file that is not UTF-8.
+const THOUSANDS_SEPARATORS: [char; 8] =
+    ['.', ',', '\'', '’', ' ', '\u{a0}', '\u{202f}', '\u{fffd}'];
+
 /// Parses a number without a unit. Its thousands can be separated.
 fn parse_digits(text: &str, mark: DecimalMark) -> Option<f64> {
     let decimal = if mark == Point { '.' } else { ',' };
-    let is_separator =
-        |c: char| c != decimal && matches!(c, '.' | ',' | '\'' | '’' | ' ' | '\u{a0}' | '\u{202f}');
+    let is_separator = |c: char| c != decimal && THOUSANDS_SEPARATORS.contains(&c);
     if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == decimal) {
         return None;
     }

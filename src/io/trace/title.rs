@@ -288,7 +288,7 @@ pub fn names_total(title: &str) -> bool {
 pub fn time_in(title: &str) -> Option<Duration> {
     words(title).chunks(1).find_map(|word| match word[0].as_str() {
         "ms" | "msec" | "millis" | "milliseconds" => Some(Duration::from_millis(1)),
-        "us" | "µs" | "micros" | "microseconds" => Some(Duration::from_micros(1)),
+        "us" | "µs" | "\u{fffd}s" | "micros" | "microseconds" => Some(Duration::from_micros(1)),
         _ => time(word),
     })
 }
@@ -302,7 +302,7 @@ fn words(text: &str) -> Vec<String> {
             && let Some(word) = words.last_mut()
         {
             word.extend(c.to_lowercase());
-        } else if c.is_alphanumeric() || matches!(c, '/' | '*' | '%') {
+        } else if is_letter(c) || c.is_numeric() || matches!(c, '/' | '*' | '%') {
             words.push(c.to_lowercase().collect());
         }
         previous = c;
@@ -315,7 +315,12 @@ fn continues_word(previous: char, next: char) -> bool {
         return next.is_ascii_digit();
     }
     let is_camel_case_boundary = previous.is_lowercase() && next.is_uppercase();
-    previous.is_alphabetic() && next.is_alphabetic() && !is_camel_case_boundary
+    is_letter(previous) && is_letter(next) && !is_camel_case_boundary
+}
+
+/// An accent that is not in UTF-8 must not split its word, or `Accès` would end in the unit `s`.
+pub fn is_letter(c: char) -> bool {
+    c.is_alphabetic() || c == char::REPLACEMENT_CHARACTER
 }
 
 /// Removes the labels of Prometheus, but keeps the name of the metric:

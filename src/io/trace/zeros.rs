@@ -2,7 +2,7 @@
 //! leaves as many of them at the start as the log had bytes. A crash leaves some in the middle.
 
 use std::ffi::CStr;
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, BufRead, BufReader, Read};
 
 const CHUNK_BYTES: usize = 64 * 1024;
 static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
@@ -10,23 +10,10 @@ static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
 /// The most zero bytes of a file. The limit ends the reading of a device such as `/dev/zero`.
 const MAX_ZEROS_GIB: u64 = 4;
 
-/// Returns the input without its zero bytes, unless it is in UTF-16 or no text at all.
-pub fn skip_zeros<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-    let mut head = Vec::new();
-    input.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut head)?;
-    let is_utf16 = matches!(
-        head[..],
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=0xff, 0, ..] | [1..=0xff, 0, ..]
-    );
-    // Text has no control characters, except for spacing and colours.
-    let is_binary = head.iter().any(|byte| matches!(byte, 0x01..=0x06 | 0x0e..=0x1a | 0x1c..=0x1f));
-
-    let whole_input = Cursor::new(head).chain(input);
-    if is_utf16 || is_binary {
-        return Ok(Box::new(whole_input));
-    }
-    let input = BufReader::with_capacity(CHUNK_BYTES, whole_input);
-    Ok(Box::new(WithoutZeros { input, is_in_line: false, skipped_bytes: 0 }))
+/// Returns a decoded file without its zero bytes.
+pub fn skip_zeros(input: impl Read) -> impl Read {
+    let input = BufReader::with_capacity(CHUNK_BYTES, input);
+    WithoutZeros { input, is_in_line: false, skipped_bytes: 0 }
 }
 
 struct WithoutZeros<R> {

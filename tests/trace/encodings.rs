@@ -1,0 +1,60 @@
+//! Files in other encodings than UTF-8, and files that are not text.
+
+use dropscale::io::trace::{self, Trace, TraceOptions};
+use encoding_rs::WINDOWS_1252;
+
+use super::{rates, read};
+
+const LOG: &str = "a - - [02/Mar/2026:10:00:07 +0000] \"GET /für HTTP/1.1\" 200 5\n";
+
+fn read_bytes(bytes: &[u8]) -> Result<Trace, String> {
+    trace::read(bytes, &TraceOptions::default()).map_err(|error| error.to_string())
+}
+
+fn read_windows_1252(text: &str) -> Result<Trace, String> {
+    read_bytes(&WINDOWS_1252.encode(text).0)
+}
+
+#[test]
+fn all_encodings_give_the_same_trace() {
+    let table = "Zeit;Zugriffe für web\r\n2026-03-02 10:00;1200\r\n2026-03-02 10:01;1800\r\n";
+    for text in [table, &LOG.repeat(3)] {
+        let marked = format!("\u{feff}{text}");
+        for bytes in [
+            marked.as_bytes().to_vec(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            WINDOWS_1252.encode(text).0.into_owned(),
+        ] {
+            assert_eq!(read_bytes(&bytes), Ok(read(text).unwrap()), "{bytes:?}");
+        }
+    }
+}
+
+#[test]
+fn characters_that_windows_1252_loses_change_no_number() {
+    for text in [
+        "Heure;Accès\n2026-03-02 10:00;1\u{a0}200\n2026-03-02 10:01;1\u{a0}800\n",
+        "Zeit;Zugriffe\n2026-03-02 10:00;1’200\n2026-03-02 10:01;1’800\n",
+        "Zeit;rps\n2. März 2026 10:00;20\n2.\u{a0}März\u{a0}2026 10:01;30\n",
+        "time (µs),rps\n0,20\n60000000,30\n",
+    ] {
+        let trace = read_windows_1252(text).unwrap();
+        assert_eq!(rates(&trace), [20.0, 30.0], "{text}");
+        assert_eq!(trace, read(text).unwrap(), "{text}");
+    }
+}
+
+#[test]
+fn other_files_are_refused_but_a_log_may_have_a_few_control_characters() {
+    let mut compressed = vec![0; 2000];
+    fastrand::Rng::with_seed(1).fill(&mut compressed);
+    for bytes in [&b"PK\x03\x04\x14\0\x06\0"[..], b"\x1f\x8b\x08\0\0\0\0\0", &compressed] {
+        assert!(read_bytes(bytes).unwrap_err().starts_with("this is not a text file"));
+    }
+
+    let log = LOG.repeat(10);
+    assert_eq!(read(&format!("\0\0\x16\x03\x01\n{log}")), Ok(read(&log).unwrap()));
+}
