@@ -117,7 +117,15 @@ fn a_missing_token_is_reported_with_all_ways_to_provide_one() {
         token(&in_context("work"), &Environment::new(home.path(), [])).unwrap_err().to_string();
     assert!(error.contains("doctl has no configuration"), "{error}");
     // doctl is installed, but has never logged in.
-    for text in ["", "context: default\n", "access-token: \"\"\n", "auth-contexts:\n"] {
+    for text in [
+        "",
+        "---\n",
+        "context: default\n",
+        "access-token: \"\"\n",
+        "auth-contexts:\n",
+        "auth-contexts: {}\n",
+        "auth-contexts: null\n",
+    ] {
         write(&home.path().join(".config/doctl/config.yaml"), text);
         let error =
             token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err().to_string();

@@ -416,13 +416,13 @@ impl Console {
     }
 
     pub fn document(self, document: &Value) -> Result<(), Failure> {
-        self.print(&self.encode(if self.is_yaml { to_yaml(document) } else { pretty(document) }))
+        self.print(&self.encode(if self.is_yaml { to_yaml(document)? } else { pretty(document) }))
     }
 
     /// Prints one of several documents: JSON on one line, YAML after a line that separates them.
     pub fn document_line(self, document: &Value) -> Result<(), Failure> {
         let text = if self.is_yaml {
-            format!("---\n{}", to_yaml(document))
+            format!("---\n{}", to_yaml(document)?)
         } else {
             format!("{document}\n")
         };

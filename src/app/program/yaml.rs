@@ -1,66 +1,38 @@
 //! Writes documents as YAML in block style.
 
-use serde_json::Value;
+use std::io;
 
-/// Words that YAML 1.1 or 1.2 reads as something other than text.
-const RESERVED: [&str; 7] = ["true", "false", "null", "yes", "no", "on", "off"];
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use serde_saphyr::{DoubleQuoted, ser_options};
 
 /// Returns a document as YAML, with a line feed at its end.
-pub fn to_yaml(document: &Value) -> String {
-    let mut yaml = String::new();
-    write(document, 0, &mut yaml);
-    yaml.trim_start().to_owned()
+pub fn to_yaml(document: &Value) -> io::Result<String> {
+    let options = ser_options! { compact_list_indent: false, prefer_block_scalars: false };
+    serde_saphyr::to_string_with_options(&Quoted(document), options).map_err(io::Error::other)
 }
 
-/// Appends a value to the line of its key or dash. A collection starts a new line.
-fn write(value: &Value, indent: usize, yaml: &mut String) {
-    match value {
-        Value::Object(fields) if !fields.is_empty() => {
-            for (key, value) in fields {
-                start_line(indent, yaml);
-                *yaml += &text(key);
-                *yaml += ":";
-                write(value, indent + 2, yaml);
+/// A value in which all texts but plain words get double quotes. The console escapes characters
+/// that the terminal cannot show, and YAML only reads such escapes inside double quotes.
+struct Quoted<'a>(&'a Value);
+
+impl Serialize for Quoted<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Object(fields) => {
+                serializer.collect_map(fields.iter().map(|(key, value)| (key, Quoted(value))))
             }
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Quoted)),
+            Value::String(text) if !is_word(text) => DoubleQuoted(text).serialize(serializer),
+            other => other.serialize(serializer),
         }
-        Value::Array(items) if !items.is_empty() => {
-            for item in items {
-                start_line(indent, yaml);
-                *yaml += "-";
-                write(item, indent + 2, yaml);
-            }
-        }
-        Value::String(string) => end_line(&text(string), yaml),
-        // Numbers, literals and empty collections are the same as in JSON.
-        other => end_line(&other.to_string(), yaml),
     }
 }
 
-fn end_line(scalar: &str, yaml: &mut String) {
-    yaml.push(' ');
-    yaml.push_str(scalar);
-    yaml.push('\n');
-}
-
-/// Starts a line, unless a dash has just started one.
-fn start_line(indent: usize, yaml: &mut String) {
-    if yaml.ends_with('-') {
-        yaml.push(' ');
-        return;
-    }
-    if !yaml.is_empty() && !yaml.ends_with('\n') {
-        yaml.push('\n');
-    }
-    *yaml += &" ".repeat(indent);
-}
-
-/// Quotes a text as JSON does, which is valid YAML, unless it is a plain word.
-fn text(text: &str) -> String {
-    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic())
+fn is_word(text: &str) -> bool {
+    text.len() > 1
+        && text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c))
-        && text.len() > 1
-        && !RESERVED.contains(&text.to_ascii_lowercase().as_str());
-    if is_word { text.to_owned() } else { Value::from(text).to_string() }
 }
 
 #[cfg(test)]
@@ -76,20 +48,25 @@ mod tests {
             "list": [{ "name": "x y", "on": null }, [true, [{ "z": "" }]]],
         });
         let yaml = "a1:\n  b1:\n    - 1\n    - -2.5\n    - web001\n  c1: {}\n  d1: []\nlist:\n  - \
-                    name: \"x y\"\n    \"on\": null\n  - - true\n    - - \"z\": \"\"\n";
-        assert_eq!(to_yaml(&document), yaml);
-        assert_eq!(to_yaml(&json!("web: 1")), "\"web: 1\"\n");
+                    name: \"x y\"\n    \"on\": null\n  - - true\n    - - z: \"\"\n";
+        assert_eq!(to_yaml(&document).unwrap(), yaml);
+        assert_eq!(to_yaml(&json!("web: 1")).unwrap(), "\"web: 1\"\n");
     }
 
     #[test]
     fn texts_that_yaml_reads_differently_are_quoted() {
         for word in ["web-001", "s-1vcpu-1gb", "nyc3", "dropscale/config.toml"] {
-            assert_eq!(text(word), word);
+            assert_eq!(to_yaml(&json!(word)).unwrap(), format!("{word}\n"));
         }
         for quoted in [
             "",
             "y",
             "No",
+            "no",
+            "on",
+            "null",
+            "12:30",
+            "2026-12-17T10:00:00Z",
             "1e3",
             "0x1f",
             "~",
@@ -101,7 +78,8 @@ mod tests {
             "a\nb",
             "é",
         ] {
-            assert_eq!(text(quoted), json!(quoted).to_string());
+            let text = json!(quoted);
+            assert_eq!(to_yaml(&text).unwrap(), format!("{text}\n"));
         }
     }
 }
