@@ -12,6 +12,7 @@ use super::environment::Environment;
 use super::file::read_text;
 use super::load::MAX_FILE_BYTES;
 use crate::util::suggest::did_you_mean;
+use crate::util::token::hide_tokens;
 
 pub const DEFAULT_CONTEXT: &str = "default";
 
@@ -125,11 +126,11 @@ pub fn find(
     let mut known: Vec<&str> = contexts.map(String::as_str).collect();
     known.push(DEFAULT_CONTEXT);
     let suggestion = did_you_mean(name, known.iter().copied());
-    Err(format!(
+    Err(hide_tokens(&format!(
         "{} has no token for the context {name:?} (contexts: {}){suggestion}",
         path.display(),
         known.join(", ")
-    ))
+    )))
 }
 
 /// Returns when the token of a context expires. doctl only records that after `doctl auth login`.

@@ -11,6 +11,7 @@ use super::file::read_text;
 use super::load::{MAX_FILE_BYTES, fields};
 use super::service_files::ServiceFiles;
 use crate::io::cloud::TOKEN_VARIABLES;
+use crate::util::token::hide_tokens;
 
 /// Environment variables and the user's folders.
 #[derive(Clone, Default)]
@@ -69,7 +70,7 @@ impl Environment {
         let text = read_text(path, MAX_FILE_BYTES)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let variables = parse_env_file(&text, is_used)
-            .map_err(|error| format!("{}, {error}", path.display()))?;
+            .map_err(|error| format!("{}, {}", path.display(), hide_tokens(&error)))?;
 
         if !variables.keys().any(|name| is_used(name)) {
             return Err(format!(

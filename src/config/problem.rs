@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+use crate::util::token::hide_tokens;
+
 /// A place in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
@@ -79,6 +81,9 @@ pub struct ConfigErrors(Vec<ConfigError>);
 
 impl ConfigErrors {
     pub(super) fn new(mut problems: Vec<ConfigError>) -> Self {
+        for problem in &mut problems {
+            problem.text = hide_tokens(&problem.text);
+        }
         problems.sort();
         problems.dedup();
         Self(problems)

@@ -1,6 +1,7 @@
 //! The configuration: files, environment variables, flags, and their precedence.
 
 mod any_text;
+mod hidden_token;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -23,13 +23,11 @@ use crate::model::cluster::{PrometheusQuery, Sample};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 use crate::util::input::read_small_file;
 use crate::util::sandbox::explain_io;
+use crate::util::token::has_token;
 
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 const TENANT_HEADER: &str = "X-Scope-OrgID";
-
-/// The prefixes of DigitalOcean's tokens, which must never be sent to another server.
-const TOKEN_PREFIXES: [&str; 3] = ["dop_v1_", "doo_v1_", "dor_v1_"];
 
 pub struct Prometheus {
     query: PrometheusQuery,
@@ -96,7 +94,7 @@ impl Prometheus {
     async fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
         let Some(path) = &self.query.credentials_file else { return Ok(request) };
         let text = read(path).await?;
-        if TOKEN_PREFIXES.iter().any(|prefix| text.contains(prefix)) {
+        if has_token(&text) {
             return Err(unusable(path, "it contains a token of DigitalOcean"));
         }
         Ok(match text.trim().split_once(':') {
