@@ -7,9 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::permissions::refuse_if_writable;
-use super::problem::{Origin, Place};
+use super::problem::{ConfigError, Origin, Place};
 use crate::util::sandbox::explain_io;
-use crate::util::toml_text::first_definition;
+use crate::util::text::is_safe;
 
 /// Reads a text file, unless other users can change it. `max_bytes` also protects against endless
 /// devices such as `/dev/zero`.
@@ -53,15 +53,31 @@ impl<'a> SourceFile<'a> {
         Origin::File(Place { file: Arc::clone(&self.name), line, column })
     }
 
-    /// Names the key at a span and its first line, if the file has it twice.
-    pub fn describe_repetition(&self, span: &Range<usize>) -> Option<String> {
-        let first = first_definition(self.text, span)?;
-        let key = self.text.get(span.clone())?.trim_matches(['"', '\'']);
-        let line = self.line(&first);
-        Some(format!("duplicate key {key:?}, which is already on line {line}. Keep only one"))
+    /// Returns the parser's message, which unlike the whole error does not quote the file.
+    pub fn describe(&self, error: &toml::de::Error) -> ConfigError {
+        let span = error.span().unwrap_or_default();
+        let mut text = format!("invalid TOML: {}", error.message());
+
+        let line_start = self.line_starts[self.line(&span) - 1];
+        let mut setting = self.text[line_start..].chars().take_while(|c| !"#\n".contains(*c));
+        if let Some(advice) = setting.find_map(advice_for_pasted) {
+            text = format!("{text}. {advice}");
+        }
+        ConfigError { origin: Some(self.origin(&span)), text }
     }
 
     fn line(&self, span: &Range<usize>) -> usize {
         self.line_starts.partition_point(|start| *start <= span.start)
     }
+}
+
+/// Names a character that word processors and web pages insert, and that is hard to see.
+fn advice_for_pasted(c: char) -> Option<String> {
+    if "“”„‘’".contains(c) {
+        return Some("Replace the curly quotes with straight ones".to_owned());
+    }
+    if !c.is_ascii() && (c.is_whitespace() || !is_safe(c)) {
+        return Some(format!("Remove the invisible character U+{:04X}", u32::from(c)));
+    }
+    None
 }

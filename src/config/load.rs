@@ -23,7 +23,6 @@ use crate::config::keymap::Keymap;
 use crate::io::cloud::digitalocean::ApiUrl;
 use crate::io::ssh::Ssh;
 use crate::util::suggest::did_you_mean;
-use crate::util::toml_text;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
@@ -186,7 +185,6 @@ fn read(
     clusters: Clusters,
 ) -> Result<Config, ConfigErrors> {
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
-    let text = &toml_text::normalize(text);
     let file = SourceFile::new(&name, text);
     let (root, syntax_errors) = DeTable::parse_recoverable(text);
     let mut input = Input::new(&file, Some(root.get_ref()), None, Some(environment));
@@ -382,17 +380,7 @@ fn report_syntax_errors(
     errors: &[toml::de::Error],
     problems: &mut Vec<ConfigError>,
 ) {
-    // Each search for a repeated key parses the whole file.
-    const MAX_SEARCHES: usize = 20;
-
-    let mut syntax_errors = Vec::new();
-    for (index, error) in errors.iter().enumerate() {
-        let span = error.span().unwrap_or_default();
-        let repetition = if index < MAX_SEARCHES { file.describe_repetition(&span) } else { None };
-        let cause = repetition.as_deref().unwrap_or(error.message());
-        let text = format!("invalid TOML: {cause}");
-        syntax_errors.push(ConfigError { origin: Some(file.origin(&span)), text });
-    }
+    let syntax_errors: Vec<ConfigError> = errors.iter().map(|error| file.describe(error)).collect();
     let broken_lines: Vec<usize> = syntax_errors.iter().filter_map(line_number).collect();
 
     problems

@@ -1,13 +1,14 @@
 //! Writes the configuration of a new cluster: only the settings that it needs, each with a comment.
 
 use std::fmt::Write;
+use std::ops::Range;
 use std::time::Duration;
 
 use toml::Value;
+use toml::de::DeTable;
 
 use crate::model::cluster::format_duration;
 use crate::model::policy::{Policy, Thresholds};
-use crate::util::toml_text::{find_top_entry, normalize};
 
 const HEAD: &str = "\
 # Configuration of dropscale. `dropscale init --print` shows all settings. Do not store the API \
@@ -178,6 +179,7 @@ impl NewCluster {
     /// Returns the text of a configuration file with this cluster at its end. Nothing else changes,
     /// except that `default_cluster` may be added at the beginning.
     pub fn add_to(&self, text: &str, default_cluster: Option<&str>) -> String {
+        let text = without_byte_order_mark(text);
         if text.trim().is_empty() {
             return format!("{HEAD}\n{}", self.table());
         }
@@ -199,9 +201,9 @@ pub(crate) fn ssh_user_line(user: &str) -> String {
 /// Returns the text of a configuration file with this `ssh_user`. Comments and all other settings
 /// stay.
 pub(crate) fn with_ssh_user(text: &str, user: &str) -> String {
-    let mut text = normalize(text);
-    if let Some(entry) = find_top_entry(&text, "ssh_user") {
-        text.replace_range(entry.value, &Value::from(user).to_string());
+    let mut text = without_byte_order_mark(text).to_owned();
+    if let Some(span) = find_ssh_user(&text) {
+        text.replace_range(span, &Value::from(user).to_string());
         return text;
     }
 
@@ -209,6 +211,18 @@ pub(crate) fn with_ssh_user(text: &str, user: &str) -> String {
     let start = if text.starts_with(HEAD) { HEAD.len() } else { 0 };
     text.insert_str(start, &ssh_user_line(user));
     text
+}
+
+/// Returns where the value of `ssh_user` is in a configuration file.
+fn find_ssh_user(text: &str) -> Option<Range<usize>> {
+    let root = DeTable::parse(text).ok()?.into_inner();
+    let value = root.get("ssh_user")?;
+    if value.get_ref().is_table() { None } else { Some(value.span()) }
+}
+
+/// Removes the mark of some editors, which would be invalid TOML behind a line that we add.
+fn without_byte_order_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
 }
 
 /// Quotes a name that is not a bare key.
@@ -262,6 +276,15 @@ mod tests {
         let after = parse_str(&both, "a").unwrap();
         assert_eq!(after.cluster().spec, before.cluster().spec);
         assert_eq!((after.clusters.len(), after.read_only), (2, true));
+    }
+
+    #[test]
+    fn a_line_is_not_added_before_a_byte_order_mark() {
+        let plain = cluster("web").table();
+        let marked = format!("\u{feff}{plain}");
+        let add_cluster = |text| cluster("api").add_to(text, Some("web"));
+        assert_eq!(add_cluster(&marked), add_cluster(&plain));
+        assert_eq!(with_ssh_user(&marked, "ops"), with_ssh_user(&plain, "ops"));
     }
 
     #[test]

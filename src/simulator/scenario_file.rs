@@ -7,7 +7,6 @@ use super::{Scenario, size};
 use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 use crate::util::input::read_small_file;
 use crate::util::text::group_digits;
-use crate::util::toml_text;
 
 /// The most droplets at the start of a scenario. Each keeps its metrics in memory.
 const MAX_DROPLETS: usize = 10_000;
@@ -105,8 +104,7 @@ impl Scenario {
     /// Parses a scenario. `name` is used in errors.
     pub fn parse(text: &str, name: &str) -> Result<Self, ScenarioError> {
         let invalid = |problem: String| ScenarioError::Invalid { name: name.to_owned(), problem };
-        let scenario: Self = toml::from_str(&toml_text::normalize(text))
-            .map_err(|error| invalid(error.to_string()))?;
+        let scenario: Self = toml::from_str(text).map_err(|error| invalid(error.to_string()))?;
         scenario.check().map_err(invalid)?;
         Ok(scenario)
     }

@@ -11,6 +11,5 @@ pub(crate) mod sandbox;
 pub(crate) mod suggest;
 pub mod text;
 pub(crate) mod token;
-pub(crate) mod toml_text;
 pub(crate) mod writer;
 pub(crate) mod zone;

@@ -390,16 +390,25 @@ fn an_invalid_or_missing_variable_is_named() {
 }
 
 #[test]
-fn a_pasted_file_is_read_like_a_typed_one() {
-    let typed = "[clusters.web]\ntag = 'web'\nbase_droplet = 'b'\nsnapshot = 's'\n\
-                 clone_prefix = 'web'\nload_balancer = 'lb'\n";
-    let spec = |text: &str| parse_str(text, "my.toml").unwrap().cluster().spec.clone();
-    for pasted in [typed.replace(' ', "\u{a0}"), typed.replace('\n', "\r")] {
-        assert_eq!(spec(&pasted), spec(typed));
+fn a_pasted_character_is_refused_with_its_line_and_cause() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("my.toml");
+    for (line, cause) in [
+        ("theme = “default”", "curly quotes"),
+        ("theme = \"default”", "curly quotes"),
+        ("mouse\u{a0}= true", "invisible character U+00A0"),
+        ("mouse = true\u{200b}", "invisible character U+200B"),
+        ("mouse = true\rtheme = 'default'", "carriage return"),
+        ("mouse = yes # “no”", "expected literal string"),
+    ] {
+        fs::write(&path, format!("# “Mine”\n{line}\n")).unwrap();
+        let error = load_file(&path).unwrap_err();
+        assert!(error.contains("my.toml:2:") && error.contains(cause), "{line:?}: {error}");
+        assert_eq!(error.contains("curly"), cause == "curly quotes", "{line:?}: {error}");
     }
 
-    let scenario = Scenario::parse("description\u{a0}= “a”\r[workload]\rbase = 1.0\r", "my.toml");
-    assert_eq!(scenario.unwrap().description, "a");
+    let error = Scenario::parse("\ndescription = “a”\n", "my.toml").unwrap_err();
+    assert!(error.to_string().contains("line 2"), "{error}");
 }
 
 #[test]

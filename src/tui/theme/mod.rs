@@ -211,8 +211,7 @@ pub(super) fn read_theme_file<T: DeserializeOwned>(path: &Path) -> Result<T, The
     let name = || path.display().to_string();
     let text = crate::util::input::read_small_file(path)
         .map_err(|error| ThemeError::Unreadable { path: name(), error })?;
-    toml::from_str(&crate::util::toml_text::normalize(&text))
-        .map_err(|error| ThemeError::Invalid { path: name(), error })
+    toml::from_str(&text).map_err(|error| ThemeError::Invalid { path: name(), error })
 }
 
 /// The highest value in a chart, as a multiple of the limit.

@@ -40,7 +40,6 @@ fn the_setting_is_found_however_it_is_written() {
     for start in [
         "# ssh_user = 'old'  # Mine.\n",
         "\u{feff}'ssh_user'='old'  # Mine.\r\n",
-        "ssh_user = “old”  # Mine.\n",
         "ssh_user = '-invalid'  # Mine.\n",
     ] {
         fs::write(home.config(), format!("{start}{cluster}")).unwrap();
