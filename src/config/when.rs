@@ -727,7 +727,7 @@ mod tests {
                 .to_string();
             assert_eq!(parse_form(&text, TimeUse::Until), Some(Form::Exact(at)), "{text}");
             let (start, end) = text.split_at(rng.usize(..text.len()));
-            assert!(When::until(&format!("{start}é{end}")).is_err());
+            assert!(parse_form(&format!("{start}é{end}"), TimeUse::Until).is_none());
         }
     }
 
