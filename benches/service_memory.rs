@@ -6,7 +6,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::Nonce;
+use dropscale::cluster::{Nonce, ToAdvice};
 use dropscale::config::{ReloadedSettings, parse_str};
 use dropscale::control::recording::{Recorder, RecordingLimits, record_live, record_state};
 use dropscale::io::hook::Processes;
@@ -39,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (folder, clock) =
         (tempfile::tempdir()?, Arc::new(TokioClock::starting_at(Timestamp::now())));
     let world = SharedWorld::new(&Scenario::parse(SCENARIO, "week")?, 1, clock.clone())?;
-    let config = parse_str(CONFIG, "week.toml")?;
+    let config = parse_str(CONFIG, "week.toml").map_err(|errors| errors.to_advice().plain())?;
     let spec = Arc::clone(&config.cluster().spec);
     let policy = Arc::new(Policy { records: true, ..Policy::clone(&config.cluster().policy) });
     let setup = Setup::new(

@@ -226,3 +226,43 @@ fn the_list_of_all_columns_lacks_only_the_name() {
     let source = fs::read_to_string(root().join("src/config/column.rs")).unwrap();
     assert_eq!(variants_missing_from_all(&source, "Column"), ["Name"]);
 }
+
+/// How many commands a file names as plain text. None of these texts passes an output that adds
+/// flags, or knows a cluster.
+const PLAIN_COMMANDS: &[(&str, usize)] = &[
+    ("app/commands/command_line/help.rs", 1),
+    ("app/commands/command_line/palette.rs", 1),
+    ("app/commands/without_cluster/man.rs", 2),
+    ("app/service/alerts/current.rs", 1),
+    ("app/service/metrics.rs", 1),
+    ("app/service/send.rs", 1),
+    ("config/cluster.rs", 1),
+    ("config/example.rs", 1),
+    ("config/global.rs", 2),
+    ("config/new_cluster.rs", 1),
+    ("config/release.rs", 1),
+    ("control/doctor/token.rs", 1),
+    ("model/findings/text.rs", 3),
+    ("tui/overlays/auto.rs", 1),
+    ("tui/overlays/confirm/text.rs", 1),
+    ("tui/overlays/setting.rs", 1),
+];
+
+#[test]
+fn a_suggested_command_is_a_value_that_can_get_its_flags() {
+    for (path, text) in sources(&root().join("src")) {
+        let file = path.strip_prefix(root().join("src")).unwrap().display().to_string();
+        if file.contains("tests") || file == "app/program/sentences.rs" {
+            continue;
+        }
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let count: usize = lines.map(|line| line.matches("`dropscale ").count()).sum();
+        let allowed = PLAIN_COMMANDS.iter().find(|(name, _)| *name == file).map_or(0, |it| it.1);
+        assert_eq!(
+            count, allowed,
+            "a command in the text of {file} would get no --cluster. Pass it to `advise!` as \
+             `dropscale(…)`"
+        );
+    }
+}

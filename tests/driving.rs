@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::ClusterSpec;
+use dropscale::cluster::{Advice, ClusterSpec};
 use dropscale::control::next::Goal;
 use dropscale::model::release::Deployment;
 use dropscale::observe::{MetricSelection, Observer};
@@ -175,7 +175,8 @@ impl Drive for Controller {
     ) -> ReleaseEnd {
         let confirmed =
             ConfirmedRelease { deployment: deployment.clone(), approved_snapshots: Vec::new() };
-        cancelled_by(stop, |stop| self.release(&confirmed, say, report, stop)).await
+        let say = |text: &Advice| say(&text.plain());
+        cancelled_by(stop, |stop| self.release(&confirmed, &say, report, stop)).await
     }
 }
 

@@ -63,7 +63,7 @@ impl<'a> SourceFile<'a> {
         if let Some(advice) = setting.find_map(advice_for_pasted) {
             text = format!("{text}. {advice}");
         }
-        ConfigError { origin: Some(self.origin(&span)), text }
+        ConfigError { origin: Some(self.origin(&span)), text: text.into() }
     }
 
     fn line(&self, span: &Range<usize>) -> usize {

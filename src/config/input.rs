@@ -12,7 +12,7 @@ use super::environment::Environment;
 use super::field::{Fallback, Field, FieldInfo, Section};
 use super::file::SourceFile;
 use super::problem::{ConfigError, Origin};
-use crate::model::cluster::format_duration;
+use crate::model::cluster::{Advice, ToAdvice, format_duration};
 
 /// A value and its origin, as `info` shows them.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -109,7 +109,7 @@ impl<'a> Input<'a> {
                 };
                 let doc = doc.trim_end_matches('.');
                 let text = format!("{key} is missing. Add it to the cluster{alternative}. {doc}");
-                self.problems.push(ConfigError { origin: self.origin.clone(), text });
+                self.problems.push(ConfigError { origin: self.origin.clone(), text: text.into() });
                 None
             }
         }
@@ -170,9 +170,9 @@ impl<'a> Input<'a> {
             Err(detail) => {
                 let found = if value.is_table() { "a table".to_owned() } else { value.to_string() };
                 let text = format!("{key} must be {}, not {found}{detail}", field.expects);
-                let problem = ConfigError { origin: Some(origin), text };
+                let problem = ConfigError { origin: Some(origin), text: text.into() };
                 if field.is_lenient {
-                    self.warnings.push(problem.to_string());
+                    self.warnings.push(problem.to_advice().plain());
                 } else {
                     self.problems.push(problem);
                 }
@@ -225,13 +225,13 @@ impl<'a> Input<'a> {
     /// Records a problem with the value of a setting.
     pub fn problem(&mut self, key: &str, text: impl Into<String>) {
         let origin = self.setting(key).map(|setting| setting.origin.clone());
-        self.problems.push(ConfigError { origin, text: text.into() });
+        self.problems.push(ConfigError { origin, text: text.into().into() });
     }
 
     /// Records a warning about the value of a setting.
-    pub fn warn(&mut self, key: &str, text: impl Into<String>) {
+    pub fn warn(&mut self, key: &str, text: impl Into<Advice>) {
         let origin = self.setting(key).map(|setting| setting.origin.clone());
-        self.warnings.push(ConfigError { origin, text: text.into() }.to_string());
+        self.warnings.push(ConfigError { origin, text: text.into() }.to_advice().plain());
     }
 
     /// Records a warning that does not fail `doctor`. Scripts rely on its exit code, so use this
@@ -256,7 +256,7 @@ impl<'a> Input<'a> {
             first.key, first.value, second.key, second.value, second.origin
         );
         let origin = Some(first.origin.clone());
-        self.problems.push(ConfigError { origin, text });
+        self.problems.push(ConfigError { origin, text: text.into() });
     }
 }
 

@@ -22,6 +22,8 @@ use crate::config::column::Column;
 use crate::config::keymap::Keymap;
 use crate::io::cloud::digitalocean::ApiUrl;
 use crate::io::ssh::Ssh;
+use crate::model::cluster::{Advice, advise};
+use crate::util::advice::dropscale;
 use crate::util::suggest::did_you_mean;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
@@ -146,9 +148,16 @@ fn read_path(
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {
     read_text(path, MAX_FILE_BYTES).map_err(|error| {
-        let advice =
-            if path.exists() { "" } else { ". `dropscale init` creates a configuration file" };
-        ConfigError::general(format!("cannot read {}: {error}{advice}", path.display()))
+        let advice = if path.exists() {
+            Advice::default()
+        } else {
+            advise!(". {} creates a configuration file", dropscale("init"))
+        };
+        ConfigError::general(advise!(
+            "cannot read {}: {error}{}",
+            path.display().to_string(),
+            advice
+        ))
     })
 }
 
@@ -299,16 +308,18 @@ fn no_cluster(path: Option<&Path>, environment: &Environment) -> ConfigError {
 
     ConfigError::general(match (path, environment.default_config_path()) {
         (Some(path), _) => {
-            format!("{} configures no cluster. Add a table [clusters.web]", path.display())
+            format!("{} configures no cluster. Add a table [clusters.web]", path.display()).into()
         }
         (None, Some(path)) => {
             let path = path.display();
-            format!(
-                "no configuration found. Run `dropscale init` to create {path}, `dropscale` to \
-                 see your droplets, or `dropscale demo` to try dropscale"
+            advise!(
+                "no configuration found. Run {} to create {path}, `dropscale` to see your \
+                 droplets, or {} to try dropscale",
+                dropscale("init"),
+                dropscale("demo")
             )
         }
-        (None, None) => "no configuration found. Pass a file with --config".to_owned(),
+        (None, None) => "no configuration found. Pass a file with --config".into(),
     })
 }
 
@@ -364,7 +375,7 @@ fn check_overlap(clusters: &[ClusterConfig], input: &mut Input<'_>) {
                 "clusters {other:?} and {name:?} have the same tag {tag:?}. Each cluster needs \
                  its own"
             );
-            input.problems.push(ConfigError { origin, text });
+            input.problems.push(ConfigError { origin, text: text.into() });
         } else if let Some(other) = cluster_by_prefix.insert(prefix, name) {
             input.warnings.push(format!(
                 "clusters {other:?} and {name:?} have the same clone_prefix {prefix:?}, so their \

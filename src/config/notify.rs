@@ -170,6 +170,7 @@ fn parse_event(value: &Value) -> Result<AlertEvent, String> {
 #[cfg(test)]
 mod tests {
     use crate::config::parse_str;
+    use crate::model::cluster::ToAdvice;
 
     const CLUSTER: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                            'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -208,7 +209,8 @@ mod tests {
         ] {
             let errors = parse_str(&format!("{CLUSTER}[[notify]]\n{entry}\n"), "config.toml")
                 .unwrap_err()
-                .to_string();
+                .to_advice()
+                .plain();
             assert!(errors.contains(message) && !errors.contains("secret"), "{errors}");
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+use crate::model::cluster::{Advice, ToAdvice, advise};
 use crate::util::token::hide_tokens;
 
 /// A place in a file. Lines and columns start at 1.
@@ -49,28 +50,28 @@ impl Serialize for Origin {
 }
 
 /// A mistake in the configuration.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigError {
     /// The origin of the invalid value, if there is one.
     pub origin: Option<Origin>,
     /// The mistake and what to do.
-    pub text: String,
+    pub text: Advice,
 }
 
 impl ConfigError {
     /// Returns a problem that has no place in the file.
-    pub fn general(text: impl Into<String>) -> Self {
+    pub fn general(text: impl Into<Advice>) -> Self {
         Self { origin: None, text: text.into() }
     }
 }
 
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for ConfigError {
+    fn to_advice(&self) -> Advice {
         match &self.origin {
-            Some(Origin::File(place)) => write!(f, "{place}: {}", self.text),
-            Some(Origin::Variable(name)) => write!(f, "{name}: {}", self.text),
-            Some(Origin::Flag(name)) => write!(f, "{name}: {}", self.text),
-            Some(Origin::Default) | None => write!(f, "{}", self.text),
+            Some(Origin::File(place)) => advise!("{place}: {}", self.text),
+            Some(Origin::Variable(name)) => advise!("{name}: {}", self.text),
+            Some(Origin::Flag(name)) => advise!("{name}: {}", self.text),
+            Some(Origin::Default) | None => self.text.clone(),
         }
     }
 }
@@ -82,9 +83,9 @@ pub struct ConfigErrors(Vec<ConfigError>);
 impl ConfigErrors {
     pub(super) fn new(mut problems: Vec<ConfigError>) -> Self {
         for problem in &mut problems {
-            problem.text = hide_tokens(&problem.text);
+            problem.text = std::mem::take(&mut problem.text).map_words(hide_tokens);
         }
-        problems.sort();
+        problems.sort_by_key(|problem| (problem.origin.clone(), problem.text.plain()));
         problems.dedup();
         Self(problems)
     }
@@ -100,14 +101,12 @@ impl From<ConfigError> for ConfigErrors {
     }
 }
 
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for ConfigErrors {
+    fn to_advice(&self) -> Advice {
         if let [only] = self.0.as_slice() {
-            return write!(f, "{only}");
+            return only.to_advice();
         }
-        write!(f, "the configuration has {} mistakes:", self.0.len())?;
-        self.0.iter().try_for_each(|problem| write!(f, "\n  {problem}"))
+        let count = self.0.len();
+        advise!("the configuration has {count} mistakes:\n  {}", Advice::join(&self.0, "\n  "))
     }
 }
-
-impl std::error::Error for ConfigErrors {}

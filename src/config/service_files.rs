@@ -41,6 +41,7 @@ impl ServiceFiles {
 
 #[cfg(test)]
 mod tests {
+    use crate::model::cluster::ToAdvice;
     use std::fs;
 
     use super::*;
@@ -51,7 +52,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let environment = Environment::new(folder.path(), []).with_service_folder(folder.path());
         let error = || {
-            let text = load(&Flags::default(), &environment).unwrap_err().to_string();
+            let text = load(&Flags::default(), &environment).unwrap_err().to_advice().plain();
             text.replace(folder.path().to_str().unwrap(), "")
         };
         assert!(error().contains("Run `dropscale init`"), "{}", error());

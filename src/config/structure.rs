@@ -7,6 +7,7 @@ use super::field::{FieldInfo, Section};
 use super::input::Input;
 use super::load::fields;
 use super::problem::ConfigError;
+use crate::model::cluster::ToAdvice;
 use crate::util::suggest::did_you_mean;
 
 /// The names that other autoscalers use, normalised by `plain_word`, and our name for each.
@@ -99,10 +100,13 @@ impl Checker<'_, '_> {
             let name = key.get_ref().as_ref();
             let Err(text) = self.check_entry(path, name, value.get_ref()) else { continue };
 
-            let problem = ConfigError { origin: Some(self.input.file.origin(&key.span())), text };
+            let problem = ConfigError {
+                origin: Some(self.input.file.origin(&key.span())),
+                text: text.into(),
+            };
             let is_about_keys = path == KEYS || child_path(path, name) == KEYS;
             if is_about_keys {
-                self.input.warnings.push(problem.to_string());
+                self.input.warnings.push(problem.to_advice().plain());
             } else {
                 self.input.problems.push(problem);
             }

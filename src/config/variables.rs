@@ -3,6 +3,7 @@
 
 use super::load::cluster_variables;
 use super::{ClusterConfig, Environment, Origin};
+use crate::model::cluster::Advice;
 
 /// The settings of a cluster that come from variables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,49 +38,36 @@ impl VariableSettings {
         Self { cluster: String::new(), variables }
     }
 
-    /// Names the variable where a message names its setting in the configuration. The library's types
-    /// carry their advice as text, and do not know where a setting came from.
-    pub fn redirect_advice(&self, message: &str) -> String {
-        let places =
-            [" in the configuration".to_owned(), format!(" in [clusters.{}]", self.cluster)];
-
-        let mut message = message.to_owned();
-        for (key, variable) in &self.variables {
-            for place in &places {
-                message = message
-                    .replace(&format!("`{key}`{place}"), &format!("the variable {variable}"));
-                if let Some((before, rest)) = message.split_once(&format!("`{key} = "))
-                    && let Some((value, after)) = rest.split_once('`')
-                    && let Some(after) = after.strip_prefix(place)
-                {
-                    message = format!("{before}the variable {variable} to {value}{after}");
-                }
+    /// Names the variable in place of each setting that comes from one.
+    pub fn redirect(&self, advice: Advice) -> Advice {
+        advice.with_variables(|setting| {
+            if setting.cluster.as_ref().is_some_and(|cluster| *cluster != self.cluster) {
+                return None;
             }
-        }
-        message
+            let (_, variable) = self.variables.iter().find(|(key, _)| *key == setting.key)?;
+            Some(variable)
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::cluster::{Advice, Setting};
 
     #[test]
     fn only_advice_about_a_setting_from_a_variable_changes() {
         let variables = vec![("snapshot".to_owned(), "SNAPSHOT".to_owned())];
         let settings = VariableSettings { cluster: "web".to_owned(), variables };
-        for (message, expected) in [
-            ("set `snapshot = \"v2\"` in the configuration", "set the variable SNAPSHOT to \"v2\""),
-            (
-                "Set `snapshot = \"v2\"` in [clusters.web]. Or not",
-                "Set the variable SNAPSHOT to \"v2\". Or not",
-            ),
-            ("or correct `snapshot` in the configuration", "or correct the variable SNAPSHOT"),
+        let snapshot = || Setting::new("snapshot");
+        for (setting, expected) in [
+            (snapshot().to_text("v2"), "the variable SNAPSHOT to \"v2\""),
+            (snapshot().to_text("v2").of_cluster("web"), "the variable SNAPSHOT to \"v2\""),
+            (snapshot(), "the variable SNAPSHOT"),
+            (snapshot().of_cluster("db"), "`snapshot` in [clusters.db]"),
+            (Setting::new("tag").to_text("a"), "`tag = \"a\"` in the configuration"),
         ] {
-            assert_eq!(settings.redirect_advice(message), expected);
-        }
-        for message in ["set `tag = \"a\"` in the configuration", "`snapshot = \"v2\"` is old"] {
-            assert_eq!(settings.redirect_advice(message), message);
+            assert_eq!(settings.redirect(Advice::from(&setting)), expected);
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::io::live::LiveSource;
 use crate::io::logs::LogReader;
 use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::Ssh;
+use crate::util::advice::CommandFlags;
 
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
@@ -54,7 +55,7 @@ pub struct Options {
     /// The snapshots that the demo can release.
     pub demo_versions: DemoVersions,
     /// The flags of this program that suggested commands repeat, each after a space.
-    pub command_flags: String,
+    pub command_flags: CommandFlags,
 }
 
 impl Options {
@@ -108,7 +109,7 @@ impl Options {
             demo_logs: None,
             demo_samples: None,
             demo_versions: DemoVersions::default(),
-            command_flags: String::new(),
+            command_flags: CommandFlags::default(),
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::control::worker::{ExpectedCluster, WaitingChange};
 use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Reservation, Role};
 use crate::model::policy::Refusal;
 use crate::model::release::lasting_rollback_command;
+use crate::util::advice::ShellCommand;
 
 /// A key that does the same as a remedy.
 pub struct RemedyKey<'a> {
@@ -33,23 +34,20 @@ impl<'a> Context<'a> {
         target_of: impl Fn(KeyAction) -> Option<DropletId>,
     ) -> String {
         let advice = self.cluster.without_second_substitute(advice);
-        self.complete(&advice.render(|remedy| self.instruct(remedy, &target_of)))
+        self.complete(advice.instruct(|remedy| self.instruct(remedy, &target_of)))
     }
 
     fn instruct(
         &self,
         remedy: &Remedy,
         target_of: impl Fn(KeyAction) -> Option<DropletId>,
-    ) -> Instruction {
+    ) -> Option<Instruction> {
         if let Some(RemedyKey { action, key, droplet }) = self.key_for(remedy) {
             let unreached = droplet.filter(|it| target_of(action) != Some(it.id));
             let remark = unreached.map(|it| format!(" (select {})", it.name)).unwrap_or_default();
-            return Instruction { verb: "press", input: key, remark };
+            return Some(Instruction { verb: "press", input: key, remark });
         }
-        match self.palette_line(remedy) {
-            Some(input) => Instruction { verb: "type", input, remark: String::new() },
-            None => Instruction::in_shell(remedy),
-        }
+        Some(Instruction { verb: "type", input: self.palette_line(remedy)?, remark: String::new() })
     }
 
     pub(super) fn key_for(&self, remedy: &Remedy) -> Option<RemedyKey<'a>> {
@@ -178,14 +176,13 @@ impl<'a> Context<'a> {
     }
 
     /// Returns true while the key would roll back the same version as this command.
-    fn is_rollback_of_key(&self, line: &str) -> bool {
+    fn is_rollback_of_key(&self, line: &ShellCommand) -> bool {
         let of_key = self.cluster.observation().and_then(lasting_rollback_command);
-        self.cluster.release_after_snapshot().is_none() && of_key.as_deref() == Some(line)
+        self.cluster.release_after_snapshot().is_none() && of_key.as_ref() == Some(line)
     }
 
     fn palette_line(&self, remedy: &Remedy) -> Option<String> {
-        let line = remedy.to_string();
-        let command = own_command(&line)?;
+        let command = &remedy.in_shell().arguments()?;
         let key = self.first_key(KeyContext::Page, KeyAction::Palette);
         if key.is_empty() || !self.can_change() {
             return None;
@@ -208,9 +205,4 @@ impl<'a> Context<'a> {
         let has_namesake = droplet.shares_name(members.iter().map(|member| &member.droplet));
         if has_namesake { None } else { Some(droplet) }
     }
-}
-
-/// Returns the arguments of a command line, unless it runs another program.
-fn own_command(line: &str) -> Option<&str> {
-    line.strip_prefix("dropscale ")
 }

@@ -26,9 +26,9 @@ use crate::config::{Config, VariableSettings};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
 use crate::io::logs::ParsedBatch;
-use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
+use crate::model::cluster::{Advice, Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::{Level, Notice, ProblemList};
-use crate::util::advice::add_flags;
+use crate::util::advice::CommandFlags;
 
 /// A page or an overlay.
 pub trait View {
@@ -261,10 +261,10 @@ impl<'a> Context<'a> {
     }
 
     /// Gives the commands in a text the flags that they need in a shell.
-    pub fn complete(&self, message: &str) -> String {
+    pub fn complete(&self, message: impl Into<Advice>) -> String {
         let configured = self.config.and_then(|config| config.clusters.get(self.settings.cluster));
         let variables = configured.map(VariableSettings::of).unwrap_or_default();
-        add_flags(&variables.redirect_advice(message), &self.command_flags())
+        variables.redirect(message.into()).with_flags(&self.command_flags()).plain()
     }
 
     /// Shows the keys and commands in a line of our own without their backticks.
@@ -282,8 +282,10 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
-    pub fn command_flags(&self) -> String {
-        cluster_flag(self.state, self.cluster) + &self.options.command_flags
+    pub fn command_flags(&self) -> CommandFlags {
+        let mut flags = cluster_flag(self.state, self.cluster);
+        flags.extend(&self.options.command_flags);
+        flags
     }
 
     /// Returns the first key of an action, as the screen shows it.

@@ -1,21 +1,128 @@
 //! Builds the commands that messages suggest. They pass through a message, a shell and the parser
 //! of the command line, and a name has to stay a name in all three.
 //!
-//! Code that knows the command line builds a command with its flags. The other modules do not know
-//! it, and the library's types carry their messages as plain text, so [`add_flags`] completes those.
+//! Most modules do not know the command line. They suggest a [`ShellCommand`], and the output that
+//! shows it adds the [`CommandFlags`] with which it reaches the same cluster.
 
-use std::fmt::Display;
-use std::ops::Range;
-
-/// The start of a suggested command in a message. The command ends at the next backtick.
-const COMMAND_START: &str = "`dropscale ";
+use std::fmt::{self, Display};
 
 /// Words that select several droplets where a name can stand.
 const SELECTORS: [&str; 2] = ["all", "unhealthy"];
 
-/// Returns the line that runs dropscale with these arguments.
-pub fn command<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> String {
-    format!("dropscale {}", shell_words::join(arguments))
+/// A command that a message suggests. It has no `Display`, because as text it can get no flags.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShellCommand {
+    Dropscale {
+        arguments: String,
+        flags: CommandFlags,
+        /// The command for the droplets, which follows `--`.
+        remote: Option<String>,
+    },
+    /// The whole line for another program, such as doctl.
+    Other(String),
+}
+
+/// Returns the command with these arguments, which must be ready for a shell.
+pub fn dropscale(arguments: impl Into<String>) -> ShellCommand {
+    ShellCommand::Dropscale {
+        arguments: arguments.into(),
+        flags: CommandFlags::default(),
+        remote: None,
+    }
+}
+
+/// Returns the command with these arguments, and quotes them.
+pub fn command<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> ShellCommand {
+    dropscale(shell_words::join(arguments))
+}
+
+/// Returns the command that runs a line on a droplet.
+pub fn run_on(droplet: &str, line: &str) -> ShellCommand {
+    ShellCommand::Dropscale {
+        arguments: shell_words::join(["run", "--on", droplet]),
+        flags: CommandFlags::default(),
+        remote: Some(shell_words::quote(line).into_owned()),
+    }
+}
+
+impl ShellCommand {
+    /// Appends arguments, which must be ready for a shell.
+    #[must_use]
+    pub fn and(&self, more: impl Display) -> Self {
+        let mut command = self.clone();
+        let (Self::Dropscale { arguments: words, .. } | Self::Other(words)) = &mut command;
+        *words = format!("{words} {more}");
+        command
+    }
+
+    /// Adds the flags that the command lacks. Other programs get none.
+    #[must_use]
+    pub fn with_flags(mut self, more: &CommandFlags) -> Self {
+        if let Self::Dropscale { flags, .. } = &mut self {
+            flags.extend(more);
+        }
+        self
+    }
+
+    /// Changes the text of the arguments, for example to remove control characters.
+    pub fn map_words(&mut self, change: impl Fn(&str) -> String) {
+        match self {
+            Self::Dropscale { arguments, remote, .. } => {
+                *arguments = change(arguments);
+                *remote = remote.as_deref().map(change);
+            }
+            Self::Other(line) => *line = change(line),
+        }
+    }
+
+    /// Returns what follows `dropscale`, unless the command runs another program.
+    pub fn arguments(&self) -> Option<String> {
+        let Self::Dropscale { arguments, flags, remote } = self else { return None };
+        Some(match remote {
+            Some(remote) => format!("{arguments}{flags} -- {remote}"),
+            None => format!("{arguments}{flags}"),
+        })
+    }
+
+    /// Returns the line, with the flags that it has so far.
+    pub fn plain(&self) -> String {
+        match self {
+            Self::Dropscale { .. } => format!("dropscale {}", self.arguments().unwrap_or_default()),
+            Self::Other(line) => line.clone(),
+        }
+    }
+}
+
+/// The names and values of long options, such as `--cluster web`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CommandFlags(Vec<(&'static str, String)>);
+
+impl CommandFlags {
+    pub fn one(name: &'static str, value: &str) -> Self {
+        Self(vec![(name, value.to_owned())])
+    }
+
+    /// Appends the flags that these lack.
+    pub fn extend(&mut self, more: &Self) {
+        for (name, value) in &more.0 {
+            if !self.0.iter().any(|(own, _)| own == name) {
+                self.0.push((name, value.clone()));
+            }
+        }
+    }
+}
+
+impl FromIterator<(&'static str, String)> for CommandFlags {
+    fn from_iter<T: IntoIterator<Item = (&'static str, String)>>(flags: T) -> Self {
+        Self(Vec::from_iter(flags))
+    }
+}
+
+impl Display for CommandFlags {
+    /// Writes each flag after a space, for a shell.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, value)| write!(f, " {}", option(name, value)))
+    }
 }
 
 /// Returns the line that gives a droplet a tag that may not exist yet. doctl does not create it.
@@ -45,93 +152,6 @@ fn is_plain_word(word: &str) -> bool {
     has_plain_start && word.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c))
 }
 
-/// Adds to each command in a message the flags that it lacks, so that it reaches the same cluster.
-pub fn add_flags(message: &str, flags: &str) -> String {
-    let mut completed = String::new();
-    let mut rest = message;
-    while let Some(backtick) = rest.find(COMMAND_START) {
-        let (before, line) = rest.split_at(backtick + 1);
-        let words = ShellWords::of(line);
-        let (command, after) = line.split_at(words.end_of_options());
-        completed.extend([before, command]);
-
-        for option in ShellWords::of(flags).options() {
-            if !words.options().iter().any(|own| option_name(own) == option_name(option)) {
-                completed.extend([" ", option]);
-            }
-        }
-
-        let (arguments, following) = after.split_at(words.end() - command.len());
-        completed.push_str(arguments);
-        rest = following;
-    }
-    completed + rest
-}
-
-fn option_name(option: &str) -> &str {
-    option.split([' ', '=']).next().unwrap_or(option)
-}
-
-/// The words of a line, with their quotes. A backtick outside of quotes ends the line.
-struct ShellWords<'a> {
-    line: &'a str,
-    words: Vec<Range<usize>>,
-}
-
-impl<'a> ShellWords<'a> {
-    fn of(line: &'a str) -> Self {
-        let mut words = Vec::new();
-        let mut start = 0;
-        let mut end = line.len();
-        let mut is_quoted = false;
-        let mut characters = line.char_indices();
-        while let Some((position, character)) = characters.next() {
-            match character {
-                '\'' => is_quoted = !is_quoted,
-                _ if is_quoted => {}
-                '\\' => _ = characters.next(),
-                ' ' => {
-                    words.push(start..position);
-                    start = position + 1;
-                }
-                '`' => {
-                    end = position;
-                    break;
-                }
-                _ => {}
-            }
-        }
-        words.push(start..end);
-        Self { line, words }
-    }
-
-    fn end(&self) -> usize {
-        self.words.last().map_or(0, |word| word.end)
-    }
-
-    /// Returns the words before `--`. What follows that is a command for the droplets.
-    fn own_words(&self) -> impl Iterator<Item = &Range<usize>> {
-        self.words.iter().take_while(|word| &self.line[word.start..word.end] != "--")
-    }
-
-    fn end_of_options(&self) -> usize {
-        self.own_words().last().map_or(0, |word| word.end)
-    }
-
-    /// Returns each long option, with the words up to the next one.
-    fn options(&self) -> Vec<&'a str> {
-        let mut options: Vec<Range<usize>> = Vec::new();
-        for word in self.own_words() {
-            if self.line[word.start..].starts_with("--") {
-                options.push(word.clone());
-            } else if let Some(option) = options.last_mut() {
-                option.end = word.end;
-            }
-        }
-        options.into_iter().map(|option| &self.line[option]).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -139,19 +159,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_in_messages_get_the_flags_that_they_lack() {
-        let flags = " --config 'my files/web.toml' --cluster a";
-        for (message, expected) in [
-            ("dropscale did not; see `doctl compute`", "dropscale did not; see `doctl compute`"),
-            ("a`b: `dropscale up`, `ls`", "a`b: `dropscale up FILE --cluster a`, `ls`"),
-            ("`dropscale up --cluster=b`", "`dropscale up --cluster=b FILE`"),
-            (
-                "`dropscale run -- ls --config` or `dropscale ssh`.",
-                "`dropscale run FILE --cluster a -- ls --config` or `dropscale ssh FILE --cluster a`.",
-            ),
+    fn a_command_gets_the_flags_that_it_lacks() {
+        let mut flags = CommandFlags::one("config", "my files/web.toml");
+        flags.extend(&CommandFlags::one("cluster", "a"));
+        let of_other_cluster = dropscale("up").with_flags(&CommandFlags::one("cluster", "b"));
+        for (command, expected) in [
+            (ShellCommand::Other("doctl compute".to_owned()), "doctl compute"),
+            (dropscale("up"), "dropscale up FILE --cluster a"),
+            (of_other_cluster, "dropscale up --cluster b FILE"),
+            (run_on("7", "ls --config"), "dropscale run --on 7 FILE --cluster a -- 'ls --config'"),
         ] {
             let expected = expected.replace("FILE", "--config 'my files/web.toml'");
-            assert_eq!(add_flags(message, flags), expected);
+            assert_eq!(command.with_flags(&flags).plain(), expected);
         }
     }
 
@@ -160,10 +179,10 @@ mod tests {
         fn a_command_has_each_flag_once_whatever_its_value(
             path in "(a|ä| |'|`|\"|\\\\|-| -- | --cluster |`dropscale ){1,6}",
         ) {
-            let flags = format!(" {} --cluster web", option("config", &path));
-            let once = add_flags("Run `dropscale up`", &flags);
-            prop_assert_eq!(&once, &format!("Run `dropscale up{flags}`"));
-            prop_assert_eq!(add_flags(&once, &flags), once);
+            let flags = CommandFlags::one("config", &path);
+            let once = dropscale("up").with_flags(&flags);
+            prop_assert_eq!(once.plain(), format!("dropscale up {}", option("config", &path)));
+            prop_assert_eq!(once.clone().with_flags(&flags), once);
         }
     }
 }

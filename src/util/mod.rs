@@ -1,11 +1,10 @@
 //! Small helpers that know nothing about clusters: texts, files as people save them, and time
 //! zones.
 
-pub(crate) mod advice;
+pub mod advice;
 pub(crate) mod amount;
 pub(crate) mod hang;
 pub(crate) mod input;
-pub(crate) mod message;
 pub(crate) mod month;
 pub(crate) mod sandbox;
 pub(crate) mod suggest;

@@ -2,7 +2,7 @@
 
 use dropscale::cluster::{Backoff, Pause};
 use dropscale::control::{scaling, worker};
-use dropscale::scaling::{Change, Outcome};
+use dropscale::scaling::Outcome;
 use tokio::time::{Instant, sleep};
 
 use super::site::{MINUTE, Site, TARGET};
@@ -48,10 +48,13 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
         let outcome = site.up().await;
 
         let text = outcome.text();
-        assert!(text.contains("`timing.health`") && text.contains("doctor --rehearse"), "{text}");
+        assert!(
+            text.plain().contains("`timing.health`") && text.plain().contains("doctor --rehearse"),
+            "{text:?}"
+        );
         assert!(
             minutes.contains(&(started_at.elapsed().as_secs() / 60)) && site.count() == 3,
-            "{text}"
+            "{text:?}"
         );
     }
 }

@@ -94,14 +94,14 @@ impl Site {
         let facts =
             Facts::read(&*self.cloud, spec, policy, &seen.observation, &seen.findings, program);
         let problems: Vec<String> =
-            diagnose(&facts.await).into_iter().map(|it| it.problem).collect();
+            diagnose(&facts.await).into_iter().map(|it| it.problem.plain()).collect();
         problems.join("\n")
     }
 
     pub async fn change(&self, change: Change) -> Outcome {
         let mut controller = self.controller();
         if let Err(error) = controller.evaluate().await {
-            return Outcome::Failed(error.to_string());
+            return Outcome::Failed(error.to_string().into());
         }
         let run = controller.run(Operation::requested(change), Arc::new(|_| {}), pending());
         Box::pin(run).await.outcome.unwrap()
@@ -131,8 +131,7 @@ impl Site {
             move |state: &OperationState| kept.lock().unwrap().extend(state.outcome.clone());
         let release = controller.deploy(&deployment, &|_| {}, Arc::new(report), pending());
         let end = timeout(MINUTE * 180, Box::pin(release)).await;
-        let result =
-            end.map_or(Err(ReleaseError::Blocked("for hours".to_owned())), |end| end.result);
+        let result = end.map_or(Err(ReleaseError::Blocked("for hours".into())), |end| end.result);
         Released { said: format!("{:?} {result:?}", outcomes.lock().unwrap()), result }
     }
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use dropscale::cluster::ToAdvice;
 use dropscale::config::{Environment, Flags, load, token};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -27,7 +28,7 @@ fn write(path: PathBuf, text: &str) -> PathBuf {
 
 fn config_error(home: &Path, text: &str) -> Option<String> {
     let flags = super::flags(&write(home.join("config.toml"), text));
-    load(&flags, &Environment::new(home, [])).err().map(|errors| errors.to_string())
+    load(&flags, &Environment::new(home, [])).err().map(|errors| errors.to_advice().plain())
 }
 
 fn env_file_error(home: &Path, text: &str) -> Option<String> {

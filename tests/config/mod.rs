@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dropscale::cluster::{CloneSpec, Metric, Timing};
+use dropscale::cluster::{CloneSpec, Metric, Timing, ToAdvice};
 use dropscale::config::{Config, Environment, Flags, Origin, Setting, load, parse_str};
 use dropscale::policy::{ForecastMode, Limits, ScalingMode};
 use dropscale::simulator::Scenario;
@@ -27,7 +27,8 @@ fn flags(config: &Path) -> Flags {
 }
 
 fn load_file(path: &Path) -> Result<Config, String> {
-    load(&flags(path), &Environment::new(&empty_home(), [])).map_err(|errors| errors.to_string())
+    load(&flags(path), &Environment::new(&empty_home(), []))
+        .map_err(|errors| errors.to_advice().plain())
 }
 
 fn setting<'a>(settings: &'a [Setting], key: &str) -> &'a Setting {
@@ -46,7 +47,7 @@ const REQUIRED: [(&str, &str); 5] = [
 fn load_variables<'a>(more: &[(&'a str, &'a str)]) -> Result<Config, String> {
     let variables = REQUIRED.iter().chain(more).copied();
     load(&Flags::default(), &Environment::new(&empty_home(), variables))
-        .map_err(|errors| errors.to_string())
+        .map_err(|errors| errors.to_advice().plain())
 }
 
 /// In the invalid files, `#! text` expects a problem with this text on the same line. On a line of
@@ -71,14 +72,15 @@ fn every_mistake_is_reported_with_its_line_and_nothing_else_is() {
                 }
                 _ => before.is_empty(),
             };
-            let found = left.iter().position(|p| is_here(&p.origin) && p.text.contains(expected));
+            let found =
+                left.iter().position(|p| is_here(&p.origin) && p.text.plain().contains(expected));
             let found = found.unwrap_or_else(|| {
-                panic!("{} line {}: {expected:?} not in\n{errors}", path.display(), index + 1)
+                panic!("{} line {}: {expected:?} not in\n{errors:?}", path.display(), index + 1)
             });
             left.remove(found);
         }
         assert!(left.is_empty(), "{}: unexpected {left:#?}", path.display());
-        assert!(!errors.to_string().contains("secret-do-not-show"));
+        assert!(!errors.to_advice().plain().contains("secret-do-not-show"));
         files += 1;
     }
     assert!(files >= 12);
@@ -157,7 +159,7 @@ fn the_table_of_clusters_must_be_in_the_plural() {
     let text = fs::read_to_string(folder("valid/minimal.toml"))
         .unwrap()
         .replace("[clusters.", "[cluster.");
-    let error = parse_str(&text, "my.toml").unwrap_err().to_string();
+    let error = parse_str(&text, "my.toml").unwrap_err().to_advice().plain();
     assert!(error.contains(r#"unknown setting "cluster": did you mean "clusters"?"#), "{error}");
 }
 
@@ -208,8 +210,10 @@ fn a_share_is_read_as_a_percentage_with_a_warning() {
 
 #[test]
 fn a_problem_is_reported_with_file_line_and_column() {
-    let errors =
-        parse_str("# ä\n[clusters.web]\n  tga = \"x\"\n", "my.toml").unwrap_err().to_string();
+    let errors = parse_str("# ä\n[clusters.web]\n  tga = \"x\"\n", "my.toml")
+        .unwrap_err()
+        .to_advice()
+        .plain();
     assert!(
         errors.contains("my.toml:3:3: unknown setting \"tga\": did you mean \"tag\"?"),
         "{errors}"
@@ -382,7 +386,7 @@ fn an_invalid_or_missing_variable_is_named() {
         &empty_home(),
         [("CLUSTER_TAG", "web"), ("CLONE_PREFIX", "web"), ("SNAPSHOT", " ")],
     );
-    let error = load(&Flags::default(), &some).unwrap_err().to_string();
+    let error = load(&Flags::default(), &some).unwrap_err().to_advice().plain();
     for name in ["BASE_DROPLET", "SNAPSHOT", "LOAD_BALANCER"] {
         assert!(error.contains(&format!("set the environment variable {name}")), "{error}");
     }
@@ -419,7 +423,7 @@ fn a_cluster_tag_that_is_too_long_for_the_ownership_tag_is_rejected() {
         let names =
             "base_droplet = 'b'\nsnapshot = 's'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
         parse_str(&format!("[clusters.web]\ntag = '{tag}'\n{names}"), "my.toml")
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_advice().plain())
     };
     assert_eq!(config(235).unwrap().cluster().spec.ownership_tag().len(), 255);
     let error = config(236).unwrap_err();
@@ -433,7 +437,7 @@ fn a_cluster_tag_that_is_too_long_for_the_ownership_tag_is_rejected() {
 fn a_missing_configuration_is_one_problem_with_advice() {
     let error = load(&Flags::default(), &Environment::new(&empty_home(), [])).unwrap_err();
     assert_eq!(error.errors().len(), 1);
-    let error = error.to_string();
+    let error = error.to_advice().plain();
     for words in ["dropscale init", "dropscale demo", "config.toml"] {
         assert!(error.contains(words), "{error}");
     }
@@ -483,7 +487,7 @@ fn flags_override_the_environment_and_the_environment_overrides_the_file() {
     assert!(config.api_url.to_string().starts_with("http://127.0.0.1:9"));
     assert_eq!(setting(&config.settings, "read_only").origin.to_string(), "flag --read-only");
     let unknown = Flags { cluster: Some("shpo".to_owned()), ..flags };
-    let error = load(&unknown, &environment).unwrap_err().to_string();
+    let error = load(&unknown, &environment).unwrap_err().to_advice().plain();
     assert_eq!(
         error,
         "--cluster: unknown cluster \"shpo\" (configured: web, shop): did you mean \"shop\"?"
@@ -499,7 +503,7 @@ fn a_rejected_api_url_is_shown_without_its_password() {
         ("https://api.example.com?key=secret", "remove the `?`"),
     ] {
         let flags = Flags { api_url: Some(url.to_owned()), ..flags(&folder("valid/full.toml")) };
-        let error = load(&flags, &Environment::default()).unwrap_err().to_string();
+        let error = load(&flags, &Environment::default()).unwrap_err().to_advice().plain();
         assert!(error.contains(reason) && !error.contains("sec"), "{error}");
     }
 }
@@ -525,12 +529,13 @@ fn a_command_that_shows_all_clusters_needs_no_selected_one() {
     let config = load(&named, &environment(&[])).unwrap();
     assert_eq!(config.chosen, Some(1));
     // It is unclear to which cluster the variable applies.
-    let error = load(&any, &environment(&[("SNAPSHOT", "newer")])).unwrap_err().to_string();
+    let error = load(&any, &environment(&[("SNAPSHOT", "newer")])).unwrap_err().to_advice().plain();
     assert!(error.contains("several clusters are configured"), "{error}");
     assert!(
         load(&flags(&path), &environment(&[]))
             .unwrap_err()
-            .to_string()
+            .to_advice()
+            .plain()
             .contains("several clusters")
     );
 }
@@ -585,7 +590,7 @@ fn user_data_is_read_from_its_file() {
     let path = home.path().join("config.toml");
     fs::write(&path, text + "clone.user_data_file = \"~/data\"\n").unwrap();
     let environment = Environment::new(home.path(), []);
-    let error = || load(&flags(&path), &environment).unwrap_err().to_string();
+    let error = || load(&flags(&path), &environment).unwrap_err().to_advice().plain();
     assert!(error().contains("No such file"), "{}", error());
     fs::write(home.path().join("data"), "#!/bin/sh\n").unwrap();
     let config = load(&flags(&path), &environment).unwrap();
@@ -605,7 +610,7 @@ fn a_wrong_table_for_a_hook_is_refused_without_its_command() {
         "{ shh = 'secret' }",
     ] {
         let cluster = crate::jobs::configuration(&format!("clone.drain = {mistake}"));
-        let errors = parse_str(&cluster, "config.toml").unwrap_err().to_string();
+        let errors = parse_str(&cluster, "config.toml").unwrap_err().to_advice().plain();
         assert!(
             errors.contains(r#"or { ssh = "COMMAND" }, not a table"#) && !errors.contains("secret"),
             "{errors}"
@@ -622,7 +627,7 @@ fn the_words_of_other_autoscalers_lead_to_our_names() {
         ("scale_down.cooldown = 120", "`scaling_interval` in the table of the cluster"),
     ] {
         let text = format!("[clusters.web]\ntag = \"web\"\n{line}\n");
-        let error = dropscale::config::parse_str(&text, "c.toml").unwrap_err().to_string();
+        let error = dropscale::config::parse_str(&text, "c.toml").unwrap_err().to_advice().plain();
         assert!(error.contains(&format!("In dropscale, this is {own}")), "{error}");
     }
 }

@@ -152,7 +152,7 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
     assert!(lines.iter().filter(|line| line.contains(" = ")).count() > 100);
     let name = folder.path().join("config.toml");
     let config = parse_str(&lines.join("\n"), name.to_str().unwrap())
-        .unwrap_or_else(|errors| panic!("{errors}"));
+        .unwrap_or_else(|errors| panic!("{errors:?}"));
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     assert_eq!(config.cluster().policy.targets.len(), 6);
 }

@@ -4,7 +4,7 @@ use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::PROTECT_TAG;
+use dropscale::cluster::{PROTECT_TAG, ToAdvice};
 use dropscale::scaling::{Change, Outcome, PlanOptions, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
@@ -242,7 +242,9 @@ async fn a_new_clone_that_fails_its_check_finishes_its_jobs_too() {
         bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
     };
     let (up, ()) = tokio::join!(bench.up(), break_it);
-    assert!(up.outcome.unwrap().text().contains("web003 will be removed after its last job"));
+    assert!(
+        up.outcome.unwrap().text().plain().contains("web003 will be removed after its last job")
+    );
     bench.autoscale(&mut bench.controller(), MINUTE * 190).await;
     assert_eq!(bench.names(), ["web001", "web002"]);
 }
@@ -266,7 +268,7 @@ async fn a_clone_that_may_boot_at_any_moment_is_not_deleted() {
         });
     });
     let failure = bench.up().await.outcome.unwrap();
-    assert!(failure.text().contains("web002 is still booting"), "{failure:?}");
+    assert!(failure.text().plain().contains("web002 is still booting"), "{failure:?}");
     bench.set_backlog("24");
     bench.autoscale(&mut bench.controller(), MINUTE * 15).await;
     assert_eq!(bench.names(), ["web001", "web002"]);
@@ -295,7 +297,7 @@ async fn an_overdue_clone_that_boots_between_two_attempts_to_delete_it_keeps_its
         });
         let failure = bench.up().await.outcome.unwrap();
         assert_eq!(bench.queue().killed, [""; 0]);
-        assert!(failure.text().contains("web002 may have jobs by now"), "{failure:?}");
+        assert!(failure.text().plain().contains("web002 may have jobs by now"), "{failure:?}");
         assert!(
             bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/"))
         );
@@ -417,7 +419,7 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
         (Change::Up(1), "3 droplets for $18.00/mo"),
     ] {
         let plan = change.plan(&seen, &bench.spec, &bench.policy, despite_cooldown).unwrap();
-        assert!(plan.text.to_string().contains(total), "{}", plan.text);
+        assert!(plan.text.to_advice().plain().contains(total), "{:?}", plan.text);
     }
 }
 

@@ -72,7 +72,7 @@ async fn a_release_replaces_the_others_and_then_names_the_frozen_worker() {
     bench.autoscale(&mut bench.controller(), MINUTE).await;
     let story = bench.deploy("a").await;
     assert!(
-        matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.contains("web002 did not drain")),
+        matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.plain().contains("web002 did not drain")),
         "{story:?}"
     );
     let old = bench.versions().into_iter().filter(|version| version != "a").count();

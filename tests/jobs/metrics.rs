@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use dropscale::cluster::ToAdvice;
 use dropscale::config::parse_str;
 use tokio::time::sleep;
 
@@ -106,7 +107,7 @@ fn mistakes_in_the_configuration_are_named() {
         ("target.requests = 100".to_owned(), "target.requests needs a load balancer"),
         ("target.cpu = 60\nforecast = 'full'".to_owned(), "forecast needs a load balancer"),
     ] {
-        let error = parse_str(&configuration(&settings), "jobs").unwrap_err().to_string();
+        let error = parse_str(&configuration(&settings), "jobs").unwrap_err().to_advice().plain();
         assert!(error.contains(expected) && !error.contains("hunter2"), "{settings}: {error}");
     }
     for (line, expected) in [
@@ -117,7 +118,8 @@ fn mistakes_in_the_configuration_are_named() {
     ] {
         let error = parse_str(&configuration("").replace("load_balancer = false", line), "jobs")
             .unwrap_err()
-            .to_string();
+            .to_advice()
+            .plain();
         assert!(error.contains(expected), "{line}: {error}");
     }
 }

@@ -26,7 +26,7 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
             &bench.policy,
         )
         .text;
-        assert!(end.contains("the cluster has no load balancer"), "{end}");
+        assert!(end.plain().contains("the cluster has no load balancer"), "{end:?}");
         assert_eq!((bench.versions(), bench.queue().killed.len()), (vec!["a".to_owned(); 2], 0));
     }
 }
@@ -53,7 +53,7 @@ async fn a_failing_drain_blocks_a_release_until_it_works_again() {
     (bench.queue().broken, bench.queue().job_time) = (vec!["drain"], MINUTE);
     let story = bench.deploy("a").await;
     assert!(
-        matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.contains("did not drain")),
+        matches!(&story.result, Err(ReleaseError::Blocked(why)) if why.plain().contains("did not drain")),
         "{story:?}"
     );
     assert_eq!(bench.finishing().len(), 1);
@@ -89,7 +89,7 @@ async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
     assert!(!story.said.contains("API") && !story.said.contains("DigitalOcean"), "{}", story.said);
     assert_eq!((bench.versions(), bench.queue().killed.len()), (vec![OLD.to_owned(); 3], 0));
     assert!(
-        plan.warnings.texts().iter().any(|warning| warning.contains("gets no successor")),
+        plan.warnings.texts().iter().any(|warning| warning.plain().contains("gets no successor")),
         "{plan:?}"
     );
 }

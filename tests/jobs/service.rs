@@ -70,7 +70,7 @@ async fn until(service: &mut Handle, is_reached: impl Fn(&ClusterState) -> bool)
 }
 
 fn log(cluster: &ClusterState) -> Vec<String> {
-    cluster.events.iter().map(dropscale::worker::Event::text).collect()
+    cluster.events.iter().map(|event| event.text().plain()).collect()
 }
 
 fn has_logged(start: &'static str) -> impl Fn(&ClusterState) -> bool {

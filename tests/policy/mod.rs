@@ -14,6 +14,7 @@ use std::time::Duration;
 use dropscale::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, Health, Image, LoadBalancer,
     Marker, Member, Membership, Metric, Nonce, Observation, OperationTag, Reading, Role, Size,
+    ToAdvice,
 };
 use dropscale::policy::{Policy, Reason, ScalingAction, decide};
 use dropscale::scaling::{Change, PlanOptions, Refusal, Selection};
@@ -169,7 +170,7 @@ fn a_clone_that_stays_unhealthy_is_replaced_only_if_configured() {
     let refused = Change::Down(only(decision.target()))
         .plan(&recovered, &spec(), &replacing, PlanOptions::default())
         .unwrap_err();
-    assert!(refused.to_string().contains("no longer fails"), "{refused}");
+    assert!(refused.to_advice().plain().contains("no longer fails"), "{refused:?}");
     for member in &mut seen.members[2..] {
         (member.health, member.failing_since) = (Health::Unhealthy, Some(at(-600)));
     }
@@ -290,10 +291,10 @@ fn a_reached_droplet_limit_refuses_the_plan() {
 fn a_wait_that_is_not_over_has_at_least_one_second_left() {
     for remaining in [Duration::ZERO, Duration::from_millis(300), Duration::from_secs(1)] {
         let cooldown = Refusal::Cooldown { remaining };
-        assert_eq!(cooldown.to_string(), "cooling down, 1s left");
+        assert_eq!(cooldown.to_advice().plain(), "cooling down, 1s left");
         assert_eq!(serde_json::to_value(&cooldown).unwrap()["remaining_s"], 1);
         let backoff = Refusal::BackingOff { remaining, failures: 1, class: FailureClass::Boot };
-        assert!(backoff.to_string().contains("next try in 1s"), "{backoff}");
+        assert!(backoff.to_advice().plain().contains("next try in 1s"), "{backoff:?}");
     }
 }
 

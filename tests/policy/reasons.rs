@@ -41,7 +41,7 @@ fn moving(serving: f64, cpu: [f64; 2], requests: [f64; 2]) -> Observation {
 }
 
 fn sentence(seen: &Observation) -> String {
-    decide(seen, &spec(), &policy()).describe(seen)
+    decide(seen, &spec(), &policy()).describe(seen).plain()
 }
 
 #[test]
@@ -167,7 +167,7 @@ proptest! {
     fn a_reason_starts_with_the_change_and_fits_80_columns((seen, policy) in any_cluster()) {
         let decision = decide(&seen, &spec(), &policy);
         // A refusal comes with advice of any length.
-        let text = if decision.action == decision.wanted { decision.describe(&seen) } else { format!("no change: {}", decision.why()) };
+        let text = if decision.action == decision.wanted { decision.describe(&seen).plain() } else { format!("no change: {}", decision.why()) };
         let serving = seen.serving().count();
         let dead_clones = seen.members.iter().filter(|it| it.role == Role::Clone && it.health == Health::Unhealthy);
         let after_removal = decision.desired + dead_clones.count();
@@ -183,7 +183,7 @@ proptest! {
     #[test]
     fn a_reason_is_true((seen, policy) in any_cluster()) {
         let decision = decide(&seen, &spec(), &policy);
-        let (text, (now, earlier)) = (decision.describe(&seen), seen.requests.samples().split_last().unwrap());
+        let (text, (now, earlier)) = (decision.describe(&seen).plain(), seen.requests.samples().split_last().unwrap());
         for (verb, sign) in [("rose", 1.0), ("fell", -1.0)] {
             let has_moved = earlier.iter().any(|then| (now.value - then.value) * sign > 0.0)
                 && text.contains(&format!("{verb} to {}", Metric::Requests.format(now.value)));
@@ -227,6 +227,6 @@ fn a_high_expected_value_is_not_explained_by_the_wait_for_a_removal() {
     for member in &mut seen.members[2..] {
         member.droplet.tags.push(operation.pending());
     }
-    let text = decide(&seen, &spec(), &policy).describe(&seen);
+    let text = decide(&seen, &spec(), &policy).describe(&seen).plain();
     assert!(text.contains("CPU is expected to reach 82% with 2 droplets serving"), "{text}");
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::error::ErrorKind;
 use dropscale::app::commands::command_line;
+use dropscale::cluster::ToAdvice;
 use dropscale::config::parse_str;
 use dropscale::simulator::Flaw;
 use dropscale::tui::Theme;
@@ -91,7 +92,7 @@ fn check_configuration(text: &str) -> Option<String> {
     let last = text.lines().last().unwrap_or_default();
     let path = folder.path().join("config.toml");
     match parse_str(text, path.to_str().unwrap()) {
-        Err(errors) => Some(format!("{last}: {errors}")),
+        Err(errors) => Some(format!("{last}: {}", errors.to_advice().plain())),
         Ok(config) if !last.starts_with("clusters.") && !config.warnings.is_empty() => {
             Some(format!("{last}: {:?}", config.warnings))
         }

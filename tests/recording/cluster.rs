@@ -77,7 +77,7 @@ impl RecordedCluster {
     pub fn report(&mut self, level: Level, text: &str) {
         let events = Arc::make_mut(&mut self.state.events);
         let id = events.last().map_or(0, |event| event.id + 1);
-        let kind = EventKind::Finding { level, droplet: None, text: text.to_owned() };
+        let kind = EventKind::Finding { level, droplet: None, text: text.into() };
         *events = vec![Event::new(id, time(self.second), kind)];
     }
 

@@ -344,7 +344,7 @@ fn two_removals_of_clones_with_the_same_name_are_two_events() {
     let folder = tempfile::tempdir().unwrap();
     for (run, start) in [("a", START), ("b", START + 60)] {
         let mut cluster = RecordedCluster::new(2, start, folder.path(), run, RETENTION);
-        let outcome = Outcome::Done("web002 was removed".to_owned());
+        let outcome = Outcome::Done("web002 was removed".into());
         let kind = EventKind::OperationEnded { kind: Kind::Down, droplet: None, outcome };
         cluster.state.events = vec![Event::new(0, time(start), kind)].into();
         cluster.pass(60);

@@ -441,7 +441,7 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
         before.members.iter().filter(|old| after.member(old.droplet.id).is_none()).count();
     Ending {
         verdict: after.release_records[0].verdict.clone().unwrap(),
-        result: ReleaseProgress::new(&after, &spec, &policy).text,
+        result: ReleaseProgress::new(&after, &spec, &policy).text.plain(),
         has_shown_error: first_error_ms.load(Ordering::Relaxed)
             < after.at.as_millisecond() - SAMPLE_DELAY_MS,
         replaced,

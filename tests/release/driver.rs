@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{Image, Metric, Observation};
+use dropscale::cluster::{Image, Metric, Observation, ToAdvice};
 use dropscale::model::findings::group_findings;
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, Deployment, OperationState};
@@ -120,7 +120,7 @@ impl Bench {
         let before = self.mutations();
         let story = self.deploy(line).await;
         let Err(ReleaseError::Refused(refusal)) = story.result else { panic!("{line}: {story:?}") };
-        assert!(refusal.to_string().contains(text), "{line}: {refusal}");
+        assert!(refusal.to_advice().plain().contains(text), "{line}: {refusal:?}");
         assert_eq!(self.mutations(), before, "{line}");
     }
 
@@ -152,7 +152,7 @@ impl Bench {
         let findings = self.controller().evaluate().await.unwrap().findings;
         let lines: Vec<String> = group_findings(findings.iter())
             .iter()
-            .map(|g| format!("{:?}: {}", g.level(), g.text()))
+            .map(|g| format!("{:?}: {}", g.level(), g.text().plain()))
             .collect();
         lines.join("\n")
     }

@@ -43,11 +43,8 @@ async fn a_release_from_the_interface_has_one_start_and_one_end() {
         handle.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
         sleep(MINUTE * 20).await;
     }
-    let story: Vec<String> = handle.state.borrow().clusters[0]
-        .events
-        .iter()
-        .map(dropscale::worker::Event::text)
-        .collect();
+    let story: Vec<String> =
+        handle.state.borrow().clusters[0].events.iter().map(|event| event.text().plain()).collect();
     insta::assert_snapshot!(story.join("\n"));
 }
 
@@ -71,7 +68,7 @@ async fn a_machine_that_watches_a_release_has_no_warnings() {
         handle.state.borrow().clusters[0]
             .events
             .iter()
-            .any(|event| event.text().ends_with("left the cluster"))
+            .any(|event| event.text().plain().ends_with("left the cluster"))
     );
 }
 
@@ -102,7 +99,8 @@ async fn beside_the_service_the_command_announces_each_verdict_once() {
 
             sleep(MINUTE).await;
             let events = Arc::clone(&service.state.borrow().clusters[0].events);
-            let rejections = events.iter().filter(|event| event.text().contains("rejected"));
+            let rejections =
+                events.iter().filter(|event| event.text().plain().contains("rejected"));
             assert!(rejections.count() <= 1, "{events:#?}");
         }
     }
@@ -259,7 +257,7 @@ async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_b
         let state = handle.state.borrow().clusters[0].clone();
         assert!(
             !state.has_waiting_change()
-                && state.events.iter().any(|it| it.text().ends_with("no longer released"))
+                && state.events.iter().any(|it| it.text().plain().ends_with("no longer released"))
         );
     }
 }

@@ -1,5 +1,6 @@
 //! Advice is harmless when it is read an hour later.
 
+use dropscale::cluster::Advice;
 use dropscale::scaling::{Change, PlanOptions};
 use dropscale::simulator::World;
 use dropscale::worker::ReleaseError;
@@ -13,7 +14,7 @@ impl Bench {
         let change = Change::Deploy(self.request(line).await);
         let options = PlanOptions { force: true, own: None };
         let plan = change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap();
-        format!("{}\n{}", plan.text, plan.warnings.texts().join("\n"))
+        Advice::from(&plan.text).then("\n").then(Advice::join(plan.warnings.iter(), "\n")).plain()
     }
 }
 
@@ -38,7 +39,7 @@ async fn only_the_current_findings_name_the_deploy_command_of_a_blocked_release(
 
     let story = bench.deploy("bad").await;
     let Err(ReleaseError::Blocked(why)) = &story.result else { panic!("{story:?}") };
-    for text in [why, &story.said] {
+    for text in [&why.plain(), &story.said] {
         assert!(text.contains("`dropscale status`") && !text.contains("deploy bad"), "{text}");
     }
     bench.reports("run `dropscale deploy bad --extra`").await;

@@ -1,5 +1,6 @@
 //! `rollback --from NAME` rolls back that snapshot and no other, however late or often it is run.
 
+use dropscale::cluster::ToAdvice;
 use dropscale::model::release::{NamedRollback, NoRollback};
 use dropscale::scaling::{Change, Deployment};
 use dropscale::simulator::Flaw;
@@ -29,12 +30,12 @@ impl Bench {
 
     async fn has_nothing_to_roll_back(&self, line: &str, text: &str) {
         let why = self.request_rollback(line).await.unwrap_err();
-        assert!(why.is_success() && why.to_string().contains(text), "{line}: {why}");
+        assert!(why.is_success() && why.to_advice().plain().contains(text), "{line}: {why:?}");
     }
 
     async fn refuses_to_roll_back(&self, line: &str, text: &str) {
         let why = self.request_rollback(line).await.unwrap_err();
-        assert!(!why.is_success() && why.to_string().contains(text), "{line}: {why}");
+        assert!(!why.is_success() && why.to_advice().plain().contains(text), "{line}: {why:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! A version that was rejected or rolled back only returns if a person asks for it.
 
+use dropscale::cluster::Advice;
 use dropscale::scaling::{Change, PlanOptions};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
@@ -17,7 +18,7 @@ impl Bench {
             &self.policy,
             PlanOptions { force: true, own: None },
         );
-        plan.unwrap().warnings.texts().join("\n")
+        Advice::join(plan.unwrap().warnings.iter(), "\n").plain()
     }
 
     async fn warnings_of(&self, line: &str) -> String {

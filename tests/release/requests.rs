@@ -265,7 +265,7 @@ async fn of_two_droplets_with_one_name_the_advice_checks_and_replaces_the_unheal
     let findings = bench.controller().evaluate().await.unwrap().findings;
     let mut commands = findings.iter().filter_map(|finding| finding.command.as_ref());
     let check = format!("dropscale run --on {id} -- 'curl");
-    assert!(commands.any(|command| command.starts_with(&check)), "{findings:?}");
+    assert!(commands.any(|command| command.plain().starts_with(&check)), "{findings:?}");
     bench.reports(&format!("or replace it with `dropscale replace {id}`")).await;
 }
 

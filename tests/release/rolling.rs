@@ -65,7 +65,10 @@ async fn a_health_check_from_before_the_command_does_not_count() {
         true
     };
     let outcome = bench.run(task(&bench, breaks).await).await.outcome.unwrap();
-    assert!(!outcome.is_done() && outcome.text().contains("was not healthy"), "{outcome:?}");
+    assert!(
+        !outcome.is_done() && outcome.text().plain().contains("was not healthy"),
+        "{outcome:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

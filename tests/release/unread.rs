@@ -141,7 +141,7 @@ async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_i
         let Err(ReleaseError::Blocked(why)) = &story.result else {
             panic!("{series} {status}: {story:?}")
         };
-        assert!(why.contains(&format!("(HTTP {status})")), "{why}");
+        assert!(why.plain().contains(&format!("(HTTP {status})")), "{why:?}");
         // Without its scope, the token is the only finding.
         if status != 403 {
             bench.serve_for(MINUTE * 70).await;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use dropscale::cluster::Metric;
+use dropscale::cluster::{Advice, Metric};
 use dropscale::scaling::{Change, Deployment, PlanOptions};
 use dropscale::simulator::{Flaw, World};
 use tokio::time::sleep;
@@ -37,7 +37,7 @@ impl Bench {
         seen.clone_sizes = controller.read_for_release().await.unwrap().clone_sizes;
         let options = PlanOptions { own: None, force: true };
         let plan = change.plan(&seen, &self.spec, &self.policy, options).unwrap();
-        format!("{}\n{}", plan.text, plan.warnings.texts().join("\n"))
+        Advice::from(&plan.text).then("\n").then(Advice::join(plan.warnings.iter(), "\n")).plain()
     }
 
     async fn plan_of_release(&self, line: &str) -> String {

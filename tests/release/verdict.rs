@@ -78,8 +78,9 @@ async fn a_rise_of_client_errors_is_named_with_its_likely_causes() {
 
         assert_eq!(bench.deploy("built").await.result.is_ok(), passes, "{share_of_files}");
         let result = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
-        let is_named = result.contains("4xx") && result.contains("scripts and styles");
-        assert_eq!(is_named, share_of_files > 0.0, "{result}");
+        let is_named =
+            result.plain().contains("4xx") && result.plain().contains("scripts and styles");
+        assert_eq!(is_named, share_of_files > 0.0, "{result:?}");
     }
 }
 
@@ -107,7 +108,7 @@ async fn errors_that_have_passed_are_named_until_the_next_release() {
         async || ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
 
     bench.deploy("a").await.succeeds().says("During the release, 667 of ");
-    assert!(result().await.contains("a runs on all clones. During the release, 667 of "));
+    assert!(result().await.plain().contains("a runs on all clones. During the release, 667 of "));
     bench.deploy("b").await.succeeds();
     assert_eq!(result().await, "b runs on all clones");
     bench.settle().await;
@@ -128,7 +129,10 @@ async fn nothing_rejects_a_version_after_its_last_batch_has_passed() {
         sleep(MINUTE * 2).await;
         bench.deploy("a").await.succeeds();
         let result = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
-        assert!(result.starts_with("a runs on all clones. During the release, "), "{result}");
+        assert!(
+            result.plain().starts_with("a runs on all clones. During the release, "),
+            "{result:?}"
+        );
     }
 }
 
@@ -342,8 +346,9 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
         bench.deploy("a").await.succeeds().says("a passes the health check, and is in use now");
         let end = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
         assert!(
-            end.contains("not checked: only the health check") && end.contains("`clone.check`"),
-            "{end}"
+            end.plain().contains("not checked: only the health check")
+                && end.plain().contains("`clone.check`"),
+            "{end:?}"
         );
     }
     let bench = cluster(1, "");
@@ -363,7 +368,7 @@ async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
         worker.state.borrow().clusters[0]
             .findings()
             .iter()
-            .map(|f| f.text() + "\n")
+            .map(|f| f.text().plain() + "\n")
             .collect::<String>()
     };
     answer(&bench, 40.0, |_, _| 0.5);

@@ -195,7 +195,10 @@ async fn postpone_removal() -> Bench {
 async fn a_postponed_removal_is_cancelled_while_its_clone_still_serves() {
     let bench = postpone_removal().await;
     let outcome = bench.run(Change::Recover).await.outcome.unwrap();
-    assert!(outcome.is_done() && outcome.text().starts_with("web001 was kept"), "{outcome:?}");
+    assert!(
+        outcome.is_done() && outcome.text().plain().starts_with("web001 was kept"),
+        "{outcome:?}"
+    );
     assert_eq!(bench.names(), ["web001"]);
     bench.check_settled("cancelled");
 }

@@ -110,7 +110,7 @@ async fn nothing_is_changed_while_a_newer_version_manages_the_cluster() {
         }
         for operation in [bench.up().await, bench.down().await] {
             assert!(
-                text(&operation).contains("a newer version of dropscale may be managing"),
+                text(&operation).plain().contains("a newer version of dropscale may be managing"),
                 "{operation:#?}"
             );
         }

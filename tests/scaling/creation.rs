@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Observation;
-use dropscale::model::findings::{Finding, findings};
+use dropscale::model::findings::findings;
 use dropscale::scaling::{Change, Outcome, has_unfinished};
 use tokio::time::sleep;
 
@@ -28,7 +28,7 @@ async fn a_slow_clone_is_left_to_digitalocean_and_finished_later() {
     let bench = Bench::new(SLOW);
     let up = bench.up().await;
     assert!(
-        matches!(&up.outcome, Some(Outcome::Done(text)) if text.contains("still being created")),
+        matches!(&up.outcome, Some(Outcome::Done(text)) if text.plain().contains("still being created")),
         "{up:#?}"
     );
     let seen = bench.look().await;
@@ -59,8 +59,10 @@ async fn the_last_creation_tells_how_long_the_next_one_takes() {
     for usual in ["", ", usually 25m"] {
         bench.up().await;
         let seen = bench.observer(&bench.cloud(2)).observe().await.unwrap();
-        let texts: Vec<String> =
-            findings(&seen, &bench.spec, &bench.policy).iter().map(Finding::text).collect();
+        let texts: Vec<String> = findings(&seen, &bench.spec, &bench.policy)
+            .iter()
+            .map(|finding| finding.text().plain())
+            .collect();
         assert!(
             texts.iter().any(|text| text.ends_with(&format!("being created (5m so far{usual})"))),
             "{texts:?}"
@@ -109,7 +111,7 @@ async fn a_clone_that_lost_the_tag_of_the_load_balancer_gets_it_back() {
         .scaler(&cloud)
         .operate(bench.observer(&cloud), automatic(Change::Recover), Arc::new(|_| {}))
         .await;
-    assert_eq!(recovery.outcome, Some(Outcome::Done("web002 is serving".to_owned())));
+    assert_eq!(recovery.outcome, Some(Outcome::Done("web002 is serving".into())));
     bench.check_settled("recovery");
 }
 

@@ -19,8 +19,8 @@ fn slow_to_start() -> Bench {
     bench
 }
 
-fn text(operation: &OperationState) -> &str {
-    operation.outcome.as_ref().unwrap().text()
+fn text(operation: &OperationState) -> String {
+    operation.outcome.as_ref().unwrap().text().plain()
 }
 
 #[tokio::test(start_paused = true)]
@@ -37,7 +37,7 @@ async fn a_deleted_clone_fails_within_two_minutes_and_the_others_go_on() {
 
         let [deleted, others @ ..] = &operation.clones[..] else { unreachable!() };
         let failure = "web002 was deleted while dropscale waited for it".to_owned();
-        assert_eq!(deleted.outcome, Some(Outcome::Failed(failure)));
+        assert_eq!(deleted.outcome, Some(Outcome::Failed(failure.into())));
         assert!(deleted.phases.last().unwrap().ended_at.unwrap() <= deleted_at + MINUTE * 2);
         assert!(others.iter().all(|it| it.outcome.as_ref().unwrap().is_done()), "{operation:?}");
         bench.settle().await;

@@ -29,9 +29,9 @@ async fn up_by(bench: &Bench, caller: u32) -> OperationState {
         .await
 }
 
-fn failure(operation: &OperationState) -> &str {
+fn failure(operation: &OperationState) -> String {
     match &operation.outcome {
-        Some(Outcome::Failed(text)) => text,
+        Some(Outcome::Failed(text)) => text.plain(),
         _ => unreachable!("it should have failed: {operation:#?}"),
     }
 }

@@ -34,7 +34,7 @@ fn firewall_changes(bench: &Bench) -> usize {
 async fn add(bench: &Bench, count: usize) -> String {
     let up = bench.up_by(count).await;
     assert!(up.outcome.as_ref().is_some_and(Outcome::is_done), "{up:#?}");
-    up.outcome.unwrap().text().to_owned()
+    up.outcome.unwrap().text().plain()
 }
 
 #[tokio::test(start_paused = true)]

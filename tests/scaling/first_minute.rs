@@ -54,8 +54,8 @@ fn only_check() -> CloneSpec {
     CloneSpec { prepare: None, ..remote_hooks(TIMEOUT, true) }
 }
 
-fn text(operation: &OperationState) -> &str {
-    operation.outcome.as_ref().unwrap().text()
+fn text(operation: &OperationState) -> String {
+    operation.outcome.as_ref().unwrap().text().plain()
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use dropscale::cluster::PROTECT_TAG;
+use dropscale::cluster::{PROTECT_TAG, ToAdvice};
 use dropscale::scaling::{
     Change, OperationState, Outcome, Phase, PhaseState, Refusal, Selection, has_unfinished,
 };
@@ -215,7 +215,10 @@ async fn droplets_that_do_not_serve_do_not_count_towards_the_minimum() {
     bench.make("db-1", &["web"]);
     tokio::time::sleep(Duration::from_secs(300)).await;
     let down = bench.down().await;
-    assert_eq!(down.outcome, Some(Outcome::Refused(Refusal::AtMinimum { min: 2 }.to_string())));
+    assert_eq!(
+        down.outcome,
+        Some(Outcome::Refused(Refusal::AtMinimum { min: 2 }.to_advice().into()))
+    );
     // Nor if it is detached after the operation has got its lock.
     let mut bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}"));
     Arc::make_mut(&mut bench.policy).min = 2;

@@ -145,7 +145,7 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
             person
         );
         assert!(
-            down.outcome.as_ref().unwrap().text().contains("web001 is not removed"),
+            down.outcome.as_ref().unwrap().text().plain().contains("web001 is not removed"),
             "{lag}: {:?}",
             down.outcome
         );
@@ -275,7 +275,7 @@ async fn an_api_that_is_later_than_the_limit_causes_a_backoff_and_no_removal() {
         .await
         .outcome;
     assert!(
-        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("cannot be read back")),
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.plain().contains("cannot be read back")),
         "{outcome:?}"
     );
     let failures = bench.failure_tags();

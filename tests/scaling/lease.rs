@@ -101,7 +101,10 @@ async fn an_operation_that_cannot_renew_its_lock_ends_before_others_can_start() 
     let begun = tokio::time::Instant::now();
     let down = bench.down().await;
     let Some(Outcome::Failed(text)) = &down.outcome else { panic!("{down:#?}") };
-    assert!(text.contains("could not be renewed") && text.contains("still billed"), "{text}");
+    assert!(
+        text.plain().contains("could not be renewed") && text.plain().contains("still billed"),
+        "{text:?}"
+    );
     assert!(begun.elapsed() < Lock::LEASE, "{:?}", begun.elapsed());
     assert_eq!(bench.names(), ["web001"], "nothing is deleted without a claim");
     bench.world.with(World::clear_injection);
@@ -112,7 +115,7 @@ async fn an_operation_that_cannot_renew_its_lock_ends_before_others_can_start() 
 
 fn is_locked_out(operation: &OperationState) -> bool {
     let Some(Outcome::Refused(text)) = &operation.outcome else { return false };
-    text.contains("another operation is running")
+    text.plain().contains("another operation is running")
 }
 
 #[tokio::test(start_paused = true)]
@@ -266,7 +269,10 @@ async fn attaching_a_clone_repeatedly_does_not_lock_the_cluster_forever() {
         () = put_back => unreachable!("they go on for ever"),
     };
     let Some(Outcome::Failed(text)) = &down.outcome else { panic!("{down:#?}") };
-    assert!(text.contains("web001 is repeatedly attached to the load balancer"), "{text}");
+    assert!(
+        text.plain().contains("web001 is repeatedly attached to the load balancer"),
+        "{text:?}"
+    );
     assert!(bench.world.with(|world| claims(world).is_empty()), "others may operate");
     bench.settle().await;
     bench.check_settled("attached repeatedly");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dropscale::cluster::Droplet;
+use dropscale::cluster::{Advice, Droplet};
 use dropscale::model::findings::{Finding, findings};
 use dropscale::scaling::{Change, Outcome, PlanOptions};
 
@@ -78,7 +78,7 @@ async fn a_firewall_that_does_not_protect_clones_is_reported_before_the_first_on
         let plan =
             Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
         for texts in [found.iter().map(Finding::text).collect(), plan.warnings.texts()] {
-            let text = texts.join("; ");
+            let text = Advice::join(texts, "; ").plain();
             assert!(
                 text.contains(reported) && text.contains("the firewall") != reported.is_empty(),
                 "{firewall}: {text}"

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Pause, TemporaryLimits};
-use dropscale::model::findings::Finding;
 use dropscale::scaling::{Change, Operation, Outcome, Refusal};
 use dropscale::simulator::World;
 use tokio::time::sleep;
@@ -32,12 +31,13 @@ async fn limits_apply_on_every_machine_until_they_end() {
     };
     let done = change(Some(limits)).await;
     assert!(
-        matches!(&done, Outcome::Done(text) if text.starts_with("the limits (min 3, max 9 until ")),
+        matches!(&done, Outcome::Done(text) if text.plain().starts_with("the limits (min 3, max 9 until ")),
         "{done:?}"
     );
     let evaluation = second.evaluate().await.unwrap();
     assert_eq!((evaluation.policy.min, evaluation.policy.max), (3, 9));
-    let texts: Vec<String> = evaluation.findings.iter().map(Finding::text).collect();
+    let texts: Vec<String> =
+        evaluation.findings.iter().map(|finding| finding.text().plain()).collect();
     assert!(texts.iter().any(|text| text.contains("`dropscale limits --end`")), "{texts:?}");
     // The other machine adds droplets until the new minimum is reached.
     let evaluation = first.evaluate().await.unwrap();
@@ -45,7 +45,7 @@ async fn limits_apply_on_every_machine_until_they_end() {
     assert_eq!(bench.look().await.serving().count(), 3);
     let contradictory = change(Some(TemporaryLimits { min: 10, ..limits })).await;
     assert!(
-        matches!(&contradictory, Outcome::Refused(text) if text.contains("above the maximum")),
+        matches!(&contradictory, Outcome::Refused(text) if text.plain().contains("above the maximum")),
         "{contradictory:?}"
     );
     assert!(matches!(change(None).await, Outcome::Done(_)));
@@ -87,7 +87,7 @@ async fn an_earlier_release_changes_nothing_while_limits_apply() {
     };
     let refused = up().await;
     assert!(
-        matches!(&refused, Outcome::Refused(text) if text.contains("newer version")),
+        matches!(&refused, Outcome::Refused(text) if text.plain().contains("newer version")),
         "{refused:?}"
     );
     controller.run(operation(None), Arc::new(|_| {}), std::future::pending()).await;

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use dropscale::cluster::{DETACHED_TAG, DropletId, LoadBalancerSeries, Observation, PROTECT_TAG};
+use dropscale::cluster::{
+    DETACHED_TAG, DropletId, LoadBalancerSeries, Observation, PROTECT_TAG, ToAdvice,
+};
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, OperationState, Outcome, PlanOptions, Selection};
 use dropscale::simulator::{ApiError, ApiFault, LastingFault, RequestKind, World};
@@ -21,8 +23,8 @@ fn id(bench: &Bench, name: &str) -> DropletId {
 }
 
 #[track_caller]
-fn text(operation: &OperationState) -> &str {
-    operation.outcome.as_ref().map_or("", Outcome::text)
+fn text(operation: &OperationState) -> String {
+    operation.outcome.as_ref().map(Outcome::text).unwrap_or_default().plain()
 }
 
 fn is_attached(bench: &Bench, name: &str) -> bool {
@@ -123,7 +125,7 @@ async fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
     let seen = bench.look().await;
     let refusal = |change: Change, seen: &Observation| {
         let options = PlanOptions { own: None, force: true };
-        change.plan(seen, &bench.spec, &bench.policy, options).unwrap_err().to_string()
+        change.plan(seen, &bench.spec, &bench.policy, options).unwrap_err().to_advice().plain()
     };
     let [guest, on, off] = ["db-1", "web001", "web002"].map(|name| id(&bench, name));
     for (change, reason) in [

@@ -97,7 +97,7 @@ async fn a_clone_that_is_off_is_removed_without_a_shutdown() {
 async fn a_shutdown_may_take_as_long_as_systemd_allows_a_service() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ shutdown = '95s' }}"));
     let down = bench.down().await;
-    assert_eq!(down.outcome, Some(Outcome::Done("web001 was removed".to_owned())));
+    assert_eq!(down.outcome, Some(Outcome::Done("web001 was removed".into())));
 }
 
 #[tokio::test(start_paused = true)]

@@ -92,7 +92,7 @@ async fn scaling_down_never_removes_a_droplet_that_a_person_created() {
     assert!(look.decision.to_string().contains("dropscale adopt"), "{}", look.decision);
     let down = bench.down().await;
     let Some(Outcome::Refused(why)) = &down.outcome else { panic!("{down:#?}") };
-    assert!(why.contains("dropscale adopt"), "{why}");
+    assert!(why.plain().contains("dropscale adopt"), "{why:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +136,7 @@ async fn the_last_healthy_droplet_is_not_even_removed_on_request() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     let down = bench.down().await;
     assert!(
-        matches!(&down.outcome, Some(Outcome::Refused(why)) if why.contains("minimum of 1")),
+        matches!(&down.outcome, Some(Outcome::Refused(why)) if why.plain().contains("minimum of 1")),
         "{down:#?}"
     );
     assert_eq!(bench.names(), ["web001"]);

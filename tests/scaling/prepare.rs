@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{Droplet, DropletId, FailureClass, HookCommand, Nonce, Preparation};
+use dropscale::cluster::{
+    Droplet, DropletId, FailureClass, HookCommand, Nonce, Preparation, ToAdvice,
+};
 use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
 use dropscale::scaling::{Change, OperationState, PlanOptions};
 use dropscale::simulator::{SharedWorld, World};
@@ -128,8 +130,8 @@ fn preparing(bench: &mut Bench, time: Duration) -> Arc<Mutex<Runs>> {
     runs
 }
 
-fn text(operation: &OperationState) -> &str {
-    operation.outcome.as_ref().unwrap().text()
+fn text(operation: &OperationState) -> String {
+    operation.outcome.as_ref().unwrap().text().plain()
 }
 
 fn exit(code: i32) -> HookError {
@@ -148,7 +150,7 @@ async fn plan_up(bench: &Bench) -> String {
         &bench.policy,
         PlanOptions { own: None, force: true },
     );
-    plan.map_or_else(|refusal| refusal.to_string(), |plan| plan.text.to_string())
+    plan.map_or_else(|refusal| refusal.to_advice().plain(), |plan| plan.text.to_advice().plain())
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::model::findings::Finding;
 use tokio::time::sleep;
 
 use super::bench::Bench;
@@ -27,7 +26,14 @@ async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
     Arc::make_mut(&mut bench.policy).max = 9;
     let mut other = bench.controller();
     let texts = async |other: &mut dropscale::worker::Controller| -> Vec<String> {
-        other.evaluate().await.unwrap().findings.iter().map(Finding::text).collect()
+        other
+            .evaluate()
+            .await
+            .unwrap()
+            .findings
+            .iter()
+            .map(|finding| finding.text().plain())
+            .collect()
     };
     let limits = format!(
         "{host} keeps 1 to 4 droplets, and this machine 1 to 9: use the same `min` and `max` on \

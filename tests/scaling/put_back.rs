@@ -69,7 +69,8 @@ impl<'a> Terminal<'a> {
         self.wait_until(|cluster| cluster.operation.is_some() && !cluster.is_operating()).await;
         sleep(Duration::from_secs(1)).await;
         let state = self.control_loop.state.borrow();
-        let texts: Vec<String> = state.clusters[0].events.iter().map(|it| it.kind.text()).collect();
+        let texts: Vec<String> =
+            state.clusters[0].events.iter().map(|it| it.kind.text().plain()).collect();
         texts.join("\n")
     }
 }

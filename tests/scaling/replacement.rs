@@ -45,7 +45,10 @@ impl Bench {
 
 #[track_caller]
 fn assert_ended_with((_, end): &End, text: &str) {
-    assert!(matches!(end, Err(ReleaseError::Blocked(why)) if why.contains(text)), "{end:?}");
+    assert!(
+        matches!(end, Err(ReleaseError::Blocked(why)) if why.plain().contains(text)),
+        "{end:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -314,7 +317,7 @@ async fn a_waiting_deletion_asks_again_if_a_colleague_has_put_the_clone_back() {
         sleep(MINUTE * 10).await;
 
         let events = Arc::clone(&laptop.state.borrow().clusters[0].events);
-        let asks_again = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let asks_again = events.iter().any(|it| it.kind.text().plain().contains("confirmed again"));
         let is_kept = bench.names().contains(&"web001".to_owned());
         assert_eq!((asks_again, is_kept), (is_put_back, is_put_back), "{events:#?}");
     }

@@ -29,9 +29,9 @@ pub async fn site() -> Bench {
 }
 
 #[track_caller]
-pub fn reason(end: &Result<(), ReleaseError>) -> &str {
+pub fn reason(end: &Result<(), ReleaseError>) -> String {
     match end {
-        Err(ReleaseError::Blocked(why)) => why,
+        Err(ReleaseError::Blocked(why)) => why.plain(),
         other => panic!("{other:?}"),
     }
 }

@@ -22,16 +22,16 @@ fn bench(settings: &str, max: usize) -> Bench {
 }
 
 /// The text of the result, after checking its kind.
-fn done(operation: &OperationState) -> &str {
+fn done(operation: &OperationState) -> String {
     match &operation.outcome {
-        Some(Outcome::Done(text)) => text,
+        Some(Outcome::Done(text)) => text.plain(),
         _ => unreachable!("{operation:#?}"),
     }
 }
 
-fn refused(operation: &OperationState) -> &str {
+fn refused(operation: &OperationState) -> String {
     match &operation.outcome {
-        Some(Outcome::Refused(text)) => text,
+        Some(Outcome::Refused(text)) => text.plain(),
         _ => unreachable!("{operation:#?}"),
     }
 }
@@ -41,9 +41,9 @@ fn up_to_the_end(count: usize) -> Operation {
     Operation { change: Change::Up(count), origin: Origin::Rehearsal }
 }
 
-fn failed(operation: &OperationState) -> &str {
+fn failed(operation: &OperationState) -> String {
     match &operation.outcome {
-        Some(Outcome::Failed(text)) => text,
+        Some(Outcome::Failed(text)) => text.plain(),
         _ => unreachable!("{operation:#?}"),
     }
 }
@@ -322,7 +322,7 @@ async fn an_unavailable_size_is_replaced_by_the_next_one() {
             }
         });
     });
-    let text = done(&bench.up().await).to_owned();
+    let text = done(&bench.up().await);
     assert!(text.starts_with("web002 is serving (as s-2vcpu-4gb, because s-"), "{text}");
     let size =
         bench.world.with(|world| world.droplets().find(|d| d.name == "web002").unwrap().size.slug);
@@ -396,7 +396,7 @@ async fn at_most_ten_clones_are_created_at_the_same_time() {
         let up = bench.up_by(15).await;
         assert_eq!(bench.creates(), expected, "{time}: {up:#?}");
         assert_eq!(
-            up.outcome.unwrap().text().contains("still being created"),
+            up.outcome.unwrap().text().plain().contains("still being created"),
             expected == 10,
             "{time}"
         );

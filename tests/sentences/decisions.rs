@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use dropscale::cluster::{DropletId, FailureClass, MassFailure, Metric, Problem, Unchecked};
+use dropscale::cluster::{
+    DropletId, FailureClass, MassFailure, Metric, Problem, ToAdvice, Unchecked,
+};
 use dropscale::policy::{
     Decision, Forecast, Holder, NotChanged, NotReleased, NotRemovable, Policy, Reason, Refusal,
     Surge, decide,
@@ -127,7 +129,7 @@ fn of_releases() -> impl Iterator<Item = Refusal> {
         NotReleased::GaveUp { failures: 3, class: FailureClass::Boot },
         NotReleased::Blocked {
             why: Box::new(Refusal::AtMaximum { max: 4, off: 0 }),
-            way_out: s("Pass --extra"),
+            way_out: s("Pass --extra").into(),
         },
         NotReleased::Unchecked(Unchecked::NoHttp),
         NotReleased::InUse { version: s("web-v2") },
@@ -174,6 +176,6 @@ pub fn refusals() -> Vec<Example> {
     all.into_iter()
         .chain(of_droplets())
         .chain(of_releases())
-        .map(|it| example(&it, it.to_string()))
+        .map(|it| example(&it, it.to_advice().plain()))
         .collect()
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
-use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord};
+use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord, ToAdvice};
 use dropscale::model::findings::Level;
 use dropscale::policy::Refusal;
 use dropscale::scaling::{Kind, Outcome};
@@ -32,13 +32,13 @@ pub fn events() -> Vec<Example> {
     let all = [
         EventKind::Autoscaling { on: true },
         EventKind::AutoscalingRefused(Refusal::ReadOnly),
-        EventKind::OperationStarted { kind, droplet, reason: decision.to_string() },
+        EventKind::OperationStarted { kind, droplet, reason: decision.to_string().into() },
         EventKind::Recommendation { decision, is_autoscaling: false },
-        ended(Outcome::Done(s("web002 is serving"))),
-        ended(Outcome::Refused(Refusal::AtMaximum { max: 4, off: 0 }.to_string())),
-        ended(Outcome::Failed(s("web002 was not active within 5m. web002 was removed"))),
+        ended(Outcome::Done(s("web002 is serving").into())),
+        ended(Outcome::Refused(Refusal::AtMaximum { max: 4, off: 0 }.to_advice().into())),
+        ended(Outcome::Failed(s("web002 was not active within 5m. web002 was removed").into())),
         EventKind::Configured,
-        EventKind::ConfigurationProblem(s("dropscale.toml: `max` must be at least `min`")),
+        EventKind::ConfigurationProblem(s("dropscale.toml: `max` must be at least `min`").into()),
         EventKind::OperationRefused { kind, droplet, refusal: Refusal::DropletLimit { limit: 10 } },
         EventKind::OperationDropped(kind),
         EventKind::OperationCrashed(s("task 7 panicked")),
@@ -55,13 +55,13 @@ pub fn events() -> Vec<Example> {
         EventKind::Finding {
             level: Level::Warning,
             droplet,
-            text: s("web002 fails `clone.check`"),
+            text: s("web002 fails `clone.check`").into(),
         },
-        EventKind::FindingResolved { droplet, text: s("web002 is healthy again") },
+        EventKind::FindingResolved { droplet, text: s("web002 is healthy again").into() },
         EventKind::ClockOff(WrongClock::check(Some(SignedDuration::from_mins(5))).unwrap()),
         EventKind::FewRequestsLeft(Usage { hour_left: 400, ..Usage::default() }),
     ];
     all.iter()
-        .map(|event| example(event, format!("{:?}: {}", event.level(), event.text())))
+        .map(|event| example(event, format!("{:?}: {}", event.level(), event.text().plain())))
         .collect()
 }

@@ -3,6 +3,7 @@
 use dropscale::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
 use dropscale::model::findings::{Finding, FindingKind, ReleaseFinding, group_findings};
 use dropscale::policy::Limits;
+use dropscale::util::advice;
 
 use super::{Example, MINUTES, example, now, s};
 
@@ -31,7 +32,7 @@ fn problems() -> impl Iterator<Item = FindingKind> {
 }
 
 fn of_releases() -> impl Iterator<Item = FindingKind> {
-    let (version, command) = (|| s("web-v2"), || s("dropscale deploy web-v2"));
+    let (version, command) = (|| s("web-v2"), || advice::dropscale("deploy web-v2"));
     let all = [
         ReleaseFinding::BaseServesRejected {
             base: s("web-base"),
@@ -39,7 +40,7 @@ fn of_releases() -> impl Iterator<Item = FindingKind> {
             command: Some(command()),
         },
         ReleaseFinding::NotServed { version: version(), command: command() },
-        ReleaseFinding::ClonesFail { version: version(), command: "dropscale deploy --undo" },
+        ReleaseFinding::ClonesFail { version: version(), can_roll_back: true },
         ReleaseFinding::TagsLost,
         ReleaseFinding::VersionLost { version: version(), command: command(), configured: None },
         ReleaseFinding::PauseLost { remaining: MINUTES },
@@ -104,7 +105,7 @@ fn describe(findings: &[Finding]) -> Example {
     let group = &group_findings(findings)[0];
     example(
         &findings[0].kind,
-        format!("{:?}: {}. {}", group.level(), group.text(), group.consequence())
+        format!("{:?}: {}. {}", group.level(), group.text().plain(), group.consequence())
             .trim_end()
             .to_owned(),
     )

@@ -128,11 +128,13 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
     let stage = steady(55, "max = 40\nfast_path = true", Reach::All).await;
     stage.multiply_load(2.0);
     stage.time_until(8, false).await;
-    assert!(stage.cluster().events.iter().any(|event| event.text().contains("4 → 8: live CPU")));
+    assert!(
+        stage.cluster().events.iter().any(|event| event.text().plain().contains("4 → 8: live CPU"))
+    );
     sleep(MINUTE * 9).await;
     let events = stage.cluster().events;
     assert_eq!(
-        events.iter().filter(|event| event.text().contains(": live CPU")).count(),
+        events.iter().filter(|event| event.text().plain().contains(": live CPU")).count(),
         1,
         "{events:#?}"
     );
@@ -154,7 +156,7 @@ async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
         let last = |text: &str| {
             events
                 .iter()
-                .filter(|it| it.text().contains(text))
+                .filter(|it| it.text().plain().contains(text))
                 .map(|it| it.at.as_second())
                 .max()
                 .unwrap()
@@ -172,7 +174,7 @@ async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
     sleep(MINUTE * 4).await;
     let findings = stage.cluster().findings().to_vec();
     assert!(
-        findings.iter().any(|finding| finding.text().contains("web004: no response")),
+        findings.iter().any(|finding| finding.text().plain().contains("web004: no response")),
         "{findings:#?}"
     );
 }
@@ -199,13 +201,9 @@ async fn one_runaway_droplet_is_no_reason() {
 #[tokio::test(start_paused = true)]
 async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
     let stage = steady(55, "max = 20\nfast_path = true", Reach::None).await;
-    assert!(
-        stage
-            .cluster()
-            .findings()
-            .iter()
-            .any(|finding| finding.text().contains("the fast path cannot read enough droplets"))
-    );
+    assert!(stage.cluster().findings().iter().any(|finding| {
+        finding.text().plain().contains("the fast path cannot read enough droplets")
+    }));
     stage.multiply_load(2.0);
     assert!(stage.time_until(5, false).await > 60);
 }

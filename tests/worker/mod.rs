@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, DropletId, Lock, Metric, Nonce, Pause};
 use dropscale::config;
-use dropscale::model::findings::{Finding, Level};
+use dropscale::model::findings::Level;
 use dropscale::policy::{Policy, ScheduleEntry, SchedulePeriod};
 use dropscale::scaling::{Change, Kind, Nonces, Operation, Outcome};
 use dropscale::simulator::{
@@ -280,7 +280,8 @@ async fn other_machines_learn_that_autoscaling_was_turned_off() {
     let stopped = stage
         .until("it has stopped", |c| c.observation().is_some_and(|s| !s.presences[0].is_on))
         .await;
-    let texts: Vec<String> = stopped.findings().iter().map(Finding::text).collect();
+    let texts: Vec<String> =
+        stopped.findings().iter().map(|finding| finding.text().plain()).collect();
     assert!(
         texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since")),
         "{texts:?}"
@@ -392,7 +393,7 @@ async fn a_problem_is_reported_once() {
     stage.until("refreshed", |c| c.observation().is_some()).await;
     let base = stage.droplets()[0];
     stage.world.with(|world| world.power_off(base));
-    let is_off = |event: &EventKind| matches!(event, EventKind::Finding { text, .. } if text.contains("is off"));
+    let is_off = |event: &EventKind| matches!(event, EventKind::Finding { text, .. } if text.plain().contains("is off"));
     stage.until("reported", |c| count(c, is_off) == 1).await;
     sleep(Duration::from_secs(30)).await;
     let cluster = stage.cluster();

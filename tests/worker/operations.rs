@@ -170,7 +170,8 @@ async fn read_only_refuses_every_command() {
     }
     sleep(Duration::from_secs(120)).await;
     let cluster = stage.cluster();
-    let refusals = cluster.events.iter().filter(|event| event.text().contains("--read-only"));
+    let refusals =
+        cluster.events.iter().filter(|event| event.text().plain().contains("--read-only"));
     assert_eq!(refusals.map(|event| event.count).sum::<u32>(), 4, "{:?}", cluster.events);
     assert!(!cluster.auto && cluster.operation.is_none());
     assert_eq!(stage.changes(), Vec::<String>::new());

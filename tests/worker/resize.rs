@@ -223,7 +223,8 @@ async fn a_confirmed_replacement_runs_both_steps_and_refuses_a_second_one_meanwh
 
     let after = droplets(&world);
     assert_eq!((after.len(), &after[..2]), (3, &[before[0], before[2]][..]));
-    let events: Vec<String> = machine.state().events.iter().map(|it| it.kind.text()).collect();
+    let events: Vec<String> =
+        machine.state().events.iter().map(|it| it.kind.text().plain()).collect();
     for text in ["web001 is still running", "web001 was replaced by web003"] {
         assert!(events.iter().any(|event| event.contains(text)), "{text}: {events:#?}");
     }

@@ -4,6 +4,7 @@
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::scaling::Plan;
+use crate::model::cluster::{ToAdvice, advise};
 use crate::model::policy::WarningKind;
 use crate::util::advice;
 
@@ -51,13 +52,13 @@ impl Consent {
             let mut text =
                 "no droplet would run the version in use, because the base droplet runs \
                             another one"
-                    .to_owned();
+                    .to_advice();
             if plan.existing().len() > 1 {
                 let scale = advice::command(["scale", &(plan.count_after + 1).to_string()]);
-                text = format!("{text}. To keep one clone, run `{scale}`");
+                text = advise!("{}. To keep one clone, run {}", text, scale);
             }
             let down = advice::command(["down", &last.droplet.to_string()]);
-            text = format!("{text}. To remove the last one all the same, run `{down}`");
+            text = advise!("{}. To remove the last one all the same, run {}", text, down);
             return Err(Failure::new(Exit::Refused, text));
         }
         Ok(())

@@ -13,8 +13,11 @@ use crate::app::program::subject::Subject;
 use crate::config::When;
 use crate::control::worker::Outage;
 use crate::io::cloud::Cloud;
-use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
+use crate::model::cluster::{
+    DropletId, Health, Member, Observation, Problem, Role, ToAdvice, advise, short_list,
+};
 use crate::model::policy::Schedule;
+use crate::util::advice::dropscale;
 use crate::util::suggest::did_you_mean;
 use crate::util::text::escape;
 
@@ -42,9 +45,9 @@ impl DropletChoice {
         if observation.members.is_empty() {
             let text = match subject {
                 Subject::Cluster(session) => {
-                    Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string()
+                    Problem::UnusedTag { tag: session.spec().tag.clone() }.to_advice()
                 }
-                Subject::Group(watched) => format!("{} has no droplets", watched.group.name),
+                Subject::Group(watched) => advise!("{} has no droplets", watched.group.name),
             };
             return Err(Failure::new(Exit::Usage, text));
         }
@@ -221,8 +224,10 @@ fn find_member_in<'a>(
 
     let candidates = observation.members.iter().filter(|member| member.role == role);
     let suggestion = did_you_mean(wanted, candidates.map(|member| member.droplet.name.as_str()));
-    let text =
-        format!("{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}");
+    let text = advise!(
+        "{wanted:?} is not in {place} ({} lists its droplets){suggestion}",
+        dropscale("status")
+    );
     Err(Failure::new(Exit::Usage, text))
 }
 
@@ -254,9 +259,11 @@ mod tests {
         assert_eq!([find("base"), find("3"), find("7")], [Ok(1), Ok(3), Ok(7)]);
         assert_eq!(
             find("web001").unwrap_err(),
-            "2 droplets are named \"web001\". Pass an ID instead: 2, 7"
+            "2 droplets are named \"web001\". Pass an ID instead: 2, 7".into()
         );
-        assert!(find("web0002").unwrap_err().ends_with(": did you mean \"web002\"?"));
-        assert!(find("db").unwrap_err().ends_with("(`dropscale status` lists its droplets)"));
+        assert!(find("web0002").unwrap_err().plain().ends_with(": did you mean \"web002\"?"));
+        assert!(
+            find("db").unwrap_err().plain().ends_with("(`dropscale status` lists its droplets)")
+        );
     }
 }

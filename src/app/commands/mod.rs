@@ -131,7 +131,7 @@ pub fn run(cli: &Cli) -> Exit {
         Ok(exit) => exit,
         Err(failure) => {
             let flags = ClusterFlags::as_given(global).with_variables(environment);
-            let message = failure.message.map(|message| flags.complete(&message));
+            let message = failure.message.map(|message| flags.add_to(&message).into());
             console.fail(&Failure { message, ..failure })
         }
     };

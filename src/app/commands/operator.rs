@@ -11,21 +11,21 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
-use crate::app::program::signals::{ABANDONED, Signals};
+use crate::app::program::signals::{Signals, abandoned};
 use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
     Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter, ServerErrors,
 };
 use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
-use crate::model::cluster::{DropletId, Observation};
-use crate::util::message::Message;
+use crate::model::cluster::{Advice, DropletId, Observation, advise};
+use crate::util::advice::dropscale;
 use crate::util::text::capitalize;
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
-const STOPPED_ADDITION: &str =
-    "exited before the addition was complete. `dropscale doctor --fix` continues it";
-const STOPPED_REMOVAL: &str =
-    "exited before the removal was complete. `dropscale doctor --fix` continues it";
+
+fn stopped_before(work: &str) -> Advice {
+    advise!("exited before the {work} was complete. {} continues it", dropscale("doctor --fix"))
+}
 
 pub struct CreatedClone {
     pub id: DropletId,
@@ -46,7 +46,7 @@ pub struct Operator<'a> {
     was_denied: bool,
     /// Whether the last operation has kept a clone that it would usually have removed.
     has_kept_clone: bool,
-    last_result: Option<Message>,
+
     prints_phases: bool,
     session: &'a Session,
     console: Console,
@@ -68,7 +68,7 @@ impl<'a> Operator<'a> {
             observation: None,
             was_denied: false,
             has_kept_clone: false,
-            last_result: None,
+
             prints_phases: true,
             session,
             console,
@@ -103,7 +103,7 @@ impl<'a> Operator<'a> {
         // autoscaling in an overload, but a script must not count on the clone.
         if self.has_kept_clone && is_done(&state) && state.kind == Kind::Up {
             self.console.board(|board| board.end_step(StepEnd::Incomplete));
-            state.outcome = Some(Outcome::Failed(outcome(&state).to_owned()));
+            state.outcome = Some(Outcome::Failed(outcome(&state)));
         }
         Ok(state)
     }
@@ -111,21 +111,22 @@ impl<'a> Operator<'a> {
     /// Waits for the clones that an operation has left on their way.
     async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), Failure> {
         let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
-        self.say(&format!("{}. {advice}", outcome(state)));
-        let stopped = if state.has_unconfirmed() { STOPPED_ADDITION } else { STOPPED_CREATION };
+        self.say(advise!("{}. {advice}", outcome(state)));
+        let stopped = if state.has_unconfirmed() {
+            stopped_before("addition")
+        } else {
+            STOPPED_CREATION.into()
+        };
         self.drive(None, stopped, async |driver| driver.finish_addition(state).await).await
     }
 
     /// Adds to the outcome of a successful addition that server errors have risen, if they have.
     pub async fn note_rise_in_errors(&mut self, state: &mut OperationState) -> Result<(), Failure> {
-        let mut message = self.message(outcome(state));
         let known = self.observation.clone();
         let find = async |driver: &mut Driver<'_>| Ok(driver.find_rise_with_addition(state).await);
-        if let Some(rise) = self.drive(known.as_ref(), ABANDONED, find).await? {
-            message = message.and_clause(rise);
-            state.outcome = Some(Outcome::Done(message.to_string()));
+        if let Some(rise) = self.drive(known.as_ref(), abandoned(), find).await? {
+            state.outcome = Some(Outcome::Done(outcome(state).and_clause(rise)));
         }
-        self.last_result = Some(message);
         Ok(())
     }
 
@@ -140,15 +141,17 @@ impl<'a> Operator<'a> {
         clones: Vec<DropletId>,
     ) -> Result<(), Failure> {
         let finish = async |driver: &mut Driver<'_>| driver.finish_earlier_additions(clones).await;
-        self.drive(None, STOPPED_ADDITION, finish).await
+        self.drive(None, stopped_before("addition"), finish).await
     }
 
     /// Waits until queue workers have finished their jobs and are deleted.
     async fn finish_removal(&mut self, state: &mut OperationState) -> Result<(), Failure> {
         let has_started_well = is_done(state);
         let queue_workers = state.droplets().collect();
-        let advice = "After Ctrl-C, autoscaling or `dropscale doctor --fix` continues";
-        let has_continued_here = self.finish(state, queue_workers, advice, STOPPED_REMOVAL).await?;
+        let advice =
+            advise!("After Ctrl-C, autoscaling or {} continues", dropscale("doctor --fix"));
+        let has_continued_here =
+            self.finish(state, queue_workers, &advice, stopped_before("removal")).await?;
         if has_continued_here && matches!(state.outcome, Some(Outcome::Failed(_)) | None) {
             // The outcome already describes that failure.
             return Ok(());
@@ -157,7 +160,7 @@ impl<'a> Operator<'a> {
         let Some(observation) = &self.observation else { return Ok(()) };
         let is_any_left = state.clones.iter().any(|clone| exists(clone, observation));
         if self.signals.was_received && is_any_left {
-            return Err(Failure::new(Exit::Failed, STOPPED_REMOVAL));
+            return Err(Failure::new(Exit::Failed, stopped_before("removal")));
         }
         state.outcome = Some(sum_up_removal(has_started_well, state, observation));
         Ok(())
@@ -182,8 +185,9 @@ impl<'a> Operator<'a> {
             Some(state) if !state.kind.is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
                 let why = outcome(&recovery);
-                let text = format!(
-                    "cannot finish an earlier operation, so nothing else was started: {why}"
+                let text = advise!(
+                    "cannot finish an earlier operation, so nothing else was started: {}",
+                    why
                 );
                 Err(Failure::new(self.exit_code(&recovery), text))
             }
@@ -194,9 +198,9 @@ impl<'a> Operator<'a> {
     /// Warns about what a recovery before the operation could not finish, as that is still billed.
     fn warn_of_leftovers(&self, recovery: &OperationState) {
         let text = if recovery.has_unconfirmed() {
-            format!("{}. `dropscale doctor --fix` waits for that", outcome(recovery))
+            advise!("{}. {} waits for that", outcome(recovery), dropscale("doctor --fix"))
         } else if let Some(Outcome::Failed(why)) = &recovery.outcome {
-            format!("an earlier operation has failed: {why}")
+            advise!("an earlier operation has failed: {}", why)
         } else {
             return;
         };
@@ -207,11 +211,11 @@ impl<'a> Operator<'a> {
     pub async fn recover_once(&mut self) -> Result<(), Failure> {
         let goal = Goal::Request(Operation::requested(Change::Recover));
         let known = self.observation.clone();
-        let recovery = self.pursue(&goal, known.as_ref(), ABANDONED).await?.pop();
+        let recovery = self.pursue(&goal, known.as_ref(), abandoned()).await?.pop();
         if let Some(recovery) = recovery
             && !recovery.was_refused_at_start()
         {
-            self.say(outcome(&recovery));
+            self.say(&outcome(&recovery));
         }
         Ok(())
     }
@@ -222,7 +226,7 @@ impl<'a> Operator<'a> {
         let console = self.console;
         console.board(|board| board.begin(REPAIR, "an earlier operation".to_owned(), None));
         let goal = Goal::Request(Operation::retry(required_count));
-        let ended = match self.pursue(&goal, None, ABANDONED).await {
+        let ended = match self.pursue(&goal, None, abandoned()).await {
             Ok(mut operations) => operations.pop().and_then(|retry| retry.outcome),
             Err(failure) => failure.message.map(Outcome::Failed),
         };
@@ -243,10 +247,10 @@ impl<'a> Operator<'a> {
         &mut self,
         state: &mut OperationState,
         droplets: Vec<DropletId>,
-        advice: &str,
-        stopped: &str,
+        advice: &Advice,
+        stopped: impl Into<Advice>,
     ) -> Result<bool, Failure> {
-        self.say(&format!("{}. {advice}", outcome(state)));
+        self.say(advise!("{}. {}", outcome(state), advice));
         let mut later = self.pursue(&Goal::Finish(droplets), None, stopped).await?;
         later.retain(|operation| !operation.was_refused_at_start());
 
@@ -263,7 +267,7 @@ impl<'a> Operator<'a> {
         &mut self,
         goal: &Goal,
         known: Option<&Arc<Observation>>,
-        stopped: &str,
+        stopped: impl Into<Advice>,
     ) -> Result<Vec<OperationState>, Failure> {
         self.drive(known, stopped, async |driver| match driver.pursue(goal).await {
             (Ok(()) | Err(DriverError::Interrupted), operations) => Ok(operations),
@@ -276,7 +280,7 @@ impl<'a> Operator<'a> {
     pub async fn drive<T>(
         &mut self,
         known: Option<&Arc<Observation>>,
-        stopped: &str,
+        stopped: impl Into<Advice>,
         work: impl AsyncFnOnce(&mut Driver<'_>) -> Result<T, DriverError>,
     ) -> Result<T, Failure> {
         let stop = CancellationToken::new();
@@ -284,7 +288,7 @@ impl<'a> Operator<'a> {
         let session = self.session;
         let console = self.console;
         let flags = &session.command_flags;
-        let say = |text: &str| console.status(&safe(&flags.complete(text), console.style));
+        let say = |text: &Advice| console.status(&safe(&flags.complete(text), console.style));
 
         let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone())
             .with_observation(known.cloned());
@@ -296,7 +300,7 @@ impl<'a> Operator<'a> {
         let end = driver.last_end.take();
         self.was_denied = end.as_ref().is_some_and(|end| end.denial.is_some());
         self.has_kept_clone = end.as_ref().is_some_and(|end| end.has_kept_clone);
-        self.last_result = end.map(|end| end.message);
+
         drop(driver);
 
         session.flush_journal(console);
@@ -307,11 +311,7 @@ impl<'a> Operator<'a> {
         }
 
         // `ended` is only an error if the work was abandoned, and so has no result.
-        let result = ended?;
-        if let Err(DriverError::ErrorsRose(message)) = &result {
-            self.last_result = Some(message.clone());
-        }
-        result.map_err(|error| driver_failure(error, stopped, self.failure_code()))
+        ended?.map_err(|error| driver_failure(error, stopped.into(), self.failure_code()))
     }
 
     /// Returns the exit code for the operation that has run last.
@@ -328,21 +328,12 @@ impl<'a> Operator<'a> {
         if self.was_denied { Exit::Unauthorized } else { Exit::Failed }
     }
 
-    /// Restores the headline of an outcome, which the public `Outcome` has no field for. Only the
-    /// last operation's headline is known, so any other text becomes a headline as a whole.
-    pub fn message(&self, outcome: &str) -> Message {
-        match &self.last_result {
-            Some(result) if result.to_string() == outcome => result.clone(),
-            _ => Message::new(outcome),
-        }
-    }
-
     /// Returns the cluster as the last goal has left it.
     pub fn observation(&self) -> Option<Arc<Observation>> {
         self.observation.clone()
     }
 
-    pub fn say(&self, text: &str) {
+    pub fn say(&self, text: impl Into<Advice>) {
         self.console.status(&safe(&self.session.command_flags.complete(text), self.console.style));
     }
 
@@ -378,24 +369,24 @@ fn first_created_clone(state: &OperationState) -> Option<CreatedClone> {
         .find_map(|clone| Some(CreatedClone { id: clone.droplet?, name: clone.name.clone()? }))
 }
 
-fn driver_failure(error: DriverError, stopped: &str, failure_code: Exit) -> Failure {
+fn driver_failure(error: DriverError, stopped: Advice, failure_code: Exit) -> Failure {
     match error {
         DriverError::Stopped | DriverError::Interrupted => Failure::new(Exit::Failed, stopped),
-        DriverError::Abandoned => Failure::new(Exit::Failed, ABANDONED),
+        DriverError::Abandoned => Failure::new(Exit::Failed, abandoned()),
         DriverError::Blocked(reason) => match *reason {
             BlockReason::Refused(_, refusal) => refusal.into(),
-            other => Failure::new(Exit::Failed, other.to_string()),
+            other => Failure::new(Exit::Failed, &other),
         },
         DriverError::StepFailed(Outcome::Refused(text)) => Failure::new(Exit::Refused, text),
-        DriverError::StepFailed(outcome) => Failure::new(failure_code, outcome.text()),
-        DriverError::ErrorsRose(message) => Failure::new(Exit::Failed, message.to_string()),
+        DriverError::StepFailed(outcome) => Failure::new(failure_code, outcome.message().clone()),
+        DriverError::ErrorsRose(message) => Failure::new(Exit::Failed, message),
         DriverError::GaveUp(why) => Failure::new(
             failure_code,
-            format!("giving up: {why}. Later, run `dropscale doctor --fix`"),
+            advise!("giving up: {}. Later, run {}", why, dropscale("doctor --fix")),
         ),
         DriverError::Unauthorized(error) => Failure::new(
             Exit::Unauthorized,
-            format!("{}. Then run `dropscale doctor --fix`", error.explain()),
+            advise!("{}. Then run {}", error.explain(), dropscale("doctor --fix")),
         ),
     }
 }
@@ -427,20 +418,20 @@ fn sum_up_removal(
 
     let text = describe_removal(&removed, &kept);
     if has_started_well && kept.is_empty() {
-        Outcome::Done(text)
+        Outcome::Done(text.into())
     } else {
-        Outcome::Refused(format!("{text}. That is less than requested"))
+        Outcome::Refused(advise!("{}. That is less than requested", text).into())
     }
 }
 
-fn describe_removal(removed: &[&str], kept: &[&str]) -> String {
+fn describe_removal(removed: &[&str], kept: &[&str]) -> Advice {
     let mut clauses = Vec::new();
     for (names, verb) in [(removed, "removed"), (kept, "kept")] {
         match names {
             [] => {}
-            [name] => clauses.push(format!("{name} was {verb}")),
-            names => clauses.push(format!("{} were {verb}", names.join(", "))),
+            [name] => clauses.push(advise!("{name} was {verb}")),
+            names => clauses.push(advise!("{} were {verb}", Advice::names(names))),
         }
     }
-    clauses.join("; ")
+    Advice::join(clauses, "; ")
 }

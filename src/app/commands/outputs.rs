@@ -16,7 +16,7 @@ use crate::control::doctor::check_capacity;
 use crate::control::scaling::Nonces;
 use crate::control::worker::{AppState, ClusterSetup, Controller, Evaluation};
 use crate::io::cloud::Usage;
-use crate::model::cluster::{ClusterSpec, Metric};
+use crate::model::cluster::{ClusterSpec, Metric, ToAdvice, advise};
 use crate::simulator::SimulatedCloud;
 
 #[derive(Debug, Clone)]
@@ -95,14 +95,15 @@ impl CommandOutputs {
         };
 
         let notes = check_capacity(assessment.harm, findings, observation, policy);
-        let mut doctor: Vec<String> = notes.into_iter().map(|note| note.problem).collect();
-        doctor
-            .extend(values.problems().iter().map(|it| format!("{}. {}", it.what, it.consequence)));
+        let mut doctor: Vec<String> = notes.into_iter().map(|note| note.problem.plain()).collect();
+        doctor.extend(
+            values.problems().iter().map(|it| advise!("{}. {}", it.what, it.consequence).plain()),
+        );
 
         let mut warnings_of_down = BTreeMap::new();
         for droplet in observation.members.iter().map(|member| &member.droplet) {
             if let Some(warning) = assessment.removal_warning(&[droplet.id], observation, policy) {
-                warnings_of_down.insert(droplet.name.clone(), warning.to_string());
+                warnings_of_down.insert(droplet.name.clone(), warning.to_advice().plain());
             }
         }
         Self {

@@ -221,7 +221,7 @@ fn is_unrelated_recovery(board: &mut Board, state: &OperationState) -> bool {
 /// Ends the step of a recovery that has ended. After a failure, nothing else starts.
 fn end_repair(board: &mut Board, recovery: &OperationState) {
     let Some(outcome) = &recovery.outcome else { return };
-    board.conclude_step(end_of(Some(outcome)), outcome.text().to_owned());
+    board.conclude_step(end_of(Some(outcome)), outcome.text().plain());
     if outcome.is_done() {
         board.resume();
     }

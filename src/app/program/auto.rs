@@ -6,7 +6,7 @@ use super::json;
 use crate::control::next::plan_dry_run;
 use crate::control::scaling::{OperationState, Plan};
 use crate::control::worker::Evaluation;
-use crate::model::cluster::ClusterSpec;
+use crate::model::cluster::{ClusterSpec, ToAdvice};
 use crate::model::policy::{Refusal, ScalingAction};
 
 pub enum AutoResult {
@@ -41,10 +41,10 @@ impl AutoResult {
             Self::NoChange => return json::auto(status, ScalingAction::NoChange, Value::Null),
             Self::Planned(plan) => {
                 let mut planned = json::planned(plan);
-                planned["plan"]["text"] = plan.text.to_string().into();
+                planned["plan"]["text"] = plan.text.to_advice().plain().into();
                 (plan.change.kind().direction(), planned)
             }
-            Self::Refused(refusal) => (action, json::refused(&refusal.to_string())),
+            Self::Refused(refusal) => (action, json::refused(&refusal.to_advice().plain())),
             Self::Operation(operation) => (operation.kind.direction(), json::operation(operation)),
         };
         if direction != ScalingAction::NoChange {

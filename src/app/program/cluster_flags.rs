@@ -1,16 +1,16 @@
 //! The flags that a suggested command needs to reach the same cluster.
 
-use std::fmt;
 use std::path::Path;
 
 use crate::app::program::options::Global;
 use crate::config::{Config, Environment, VariableSettings};
-use crate::util::advice::{self, add_flags};
+use crate::model::cluster::Advice;
+use crate::util::advice::{CommandFlags, dropscale};
 
 /// Command-line flags that select a cluster and its account, quoted for a shell.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterFlags {
-    words: Vec<String>,
+    pub flags: CommandFlags,
     /// The settings that reach the command without a flag or a file.
     variables: VariableSettings,
 }
@@ -48,18 +48,22 @@ impl ClusterFlags {
             ("api-url", global.flags.api_url.clone()),
         ];
         let given = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
-        let words = given.map(|(flag, value)| advice::option(flag, &value)).collect();
-        Self { words, variables: VariableSettings::default() }
+        Self { flags: given.collect(), variables: VariableSettings::default() }
     }
 
     /// Returns the command for the same cluster.
     pub fn command(&self, command: &str) -> String {
-        format!("dropscale {command}{self}")
+        dropscale(command).with_flags(&self.flags).plain()
     }
 
-    /// Adds the flags to the commands in a message of a module that does not know them.
-    pub fn complete(&self, message: &str) -> String {
-        add_flags(&self.variables.redirect_advice(message), &self.to_string())
+    /// Gives an advice the flags and variables that its author did not know.
+    pub fn add_to(&self, advice: impl Into<Advice>) -> Advice {
+        self.variables.redirect(advice.into()).with_flags(&self.flags)
+    }
+
+    /// Returns the text of an advice, with its flags and variables.
+    pub fn complete(&self, advice: impl Into<Advice>) -> String {
+        self.add_to(advice).plain()
     }
 }
 
@@ -83,20 +87,13 @@ impl LogFlags {
     }
 
     /// Adds the flags to the commands in a message, which may be about one cluster.
-    pub fn complete(&self, message: &str, cluster: Option<&str>) -> String {
+    pub fn complete(&self, message: &Advice, cluster: Option<&str>) -> String {
         let flags = if self.has_all_clusters {
             ClusterFlags::with_cluster(&self.global, cluster.map(str::to_owned))
         } else {
             ClusterFlags::as_given(&self.global)
         };
         flags.complete(message)
-    }
-}
-
-impl fmt::Display for ClusterFlags {
-    /// Writes each word after a space.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.words.iter().try_for_each(|word| write!(f, " {word}"))
     }
 }
 
@@ -143,8 +140,8 @@ mod tests {
         let advice = |token_file: &str| {
             let flags = Flags { token_file: Some(token_file.into()), ..Flags::default() };
             let global = Global { flags, ..Global::default() };
-            let text =
-                LogFlags::new(&global, &environment, true).complete("`dropscale up`", Some("a"));
+            let text = LogFlags::new(&global, &environment, true)
+                .complete(&dropscale("up").into(), Some("a"));
             text.replace(folder.path().to_str().unwrap(), "/etc")
         };
         assert_eq!(advice("/run/unit/token"), "`dropscale up --cluster a --token-file /etc/token`");

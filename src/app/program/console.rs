@@ -20,7 +20,7 @@ use super::yaml::to_yaml;
 use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
 use crate::io::multiplexer::OuterTerminal;
-use crate::util::message::Message;
+use crate::model::cluster::Message;
 use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
@@ -326,7 +326,7 @@ impl Console {
             StepEnd::Failed => Ink::Bad,
         };
 
-        let headline = safe(&result.headline, self.style) + ".";
+        let headline = safe(&result.headline.plain(), self.style) + ".";
         let headline = self.style.paint(Ink::Strong, &self.style.paint(ink, &headline));
         let rest = safe(&result.after_headline(), self.style);
         let further: String = lines.iter().map(|line| safe(line, self.style) + ".\n").collect();
@@ -512,6 +512,7 @@ impl Console {
             StepEnd::Failed
         });
         let Some(message) = &failure.message else { return failure.exit };
+        let message = &message.plain();
         if self.format == OutputFormat::Json {
             let printed = self.document_line(&json!({ "error": message }));
             // A terminal would show the message twice.

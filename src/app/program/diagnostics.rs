@@ -1,6 +1,7 @@
 //! The log: one line per event, with time, level and cluster, as text or JSON. It goes to a file or
 //! to standard error. As text, the log of `auto --watch` goes to standard output.
 
+use std::error::Error;
 use std::fmt;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -25,6 +26,7 @@ use super::console::Console;
 use super::exit::Failure;
 use super::printer::{Printer, Stream};
 use crate::app::program::options::{Global, OutputFormat};
+use crate::model::cluster::{Advice, LoggedAdvice};
 use crate::util::text::clean;
 
 /// Starts the log of a command to standard error, if `-v` asks for it.
@@ -252,13 +254,14 @@ fn unquoted(value: Value) -> String {
 #[derive(Default)]
 struct Fields {
     values: Map<String, Value>,
+    /// The message, if it can contain commands.
+    advice: Option<Advice>,
 }
 
 impl Fields {
     fn complete_advice(&mut self, flags: &LogFlags) {
-        let text = |name: &str| self.values.get(name).and_then(Value::as_str);
-        let Some(message) = text("message") else { return };
-        let completed = flags.complete(message, text("cluster"));
+        let Some(advice) = &self.advice else { return };
+        let completed = flags.complete(advice, self.values.get("cluster").and_then(Value::as_str));
         self.values.insert("message".to_owned(), completed.into());
     }
 }
@@ -266,6 +269,13 @@ impl Fields {
 impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.values.insert(field.name().to_owned(), format!("{value:?}").into());
+    }
+
+    fn record_error(&mut self, field: &Field, value: &(dyn Error + 'static)) {
+        if let Some(LoggedAdvice(advice)) = value.downcast_ref() {
+            self.advice = Some(advice.clone());
+        }
+        self.record_str(field, &value.to_string());
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use crate::config::{ConfigErrors, TokenError};
 use crate::io::cloud::CloudError;
+use crate::model::cluster::Message;
 use crate::model::policy::Refusal;
 
 /// An exit code. The help lists them.
@@ -41,11 +42,11 @@ impl From<Exit> for ExitCode {
 pub struct Failure {
     pub exit: Exit,
     /// The cause and what to do. `None` if that was already shown, or if the output is closed.
-    pub message: Option<String>,
+    pub message: Option<Message>,
 }
 
 impl Failure {
-    pub fn new(exit: Exit, message: impl Into<String>) -> Self {
+    pub fn new(exit: Exit, message: impl Into<Message>) -> Self {
         Self { exit, message: Some(message.into()) }
     }
 }
@@ -59,7 +60,7 @@ impl From<CloudError> for Failure {
 
 impl From<ConfigErrors> for Failure {
     fn from(errors: ConfigErrors) -> Self {
-        Self::new(Exit::Usage, errors.to_string())
+        Self::new(Exit::Usage, &errors)
     }
 }
 
@@ -79,7 +80,7 @@ impl From<Refusal> for Failure {
             Refusal::SnapshotElsewhere { .. } => Exit::Usage,
             _ => Exit::Refused,
         };
-        Self::new(exit, refusal.to_string())
+        Self::new(exit, &refusal)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, seconds_left,
+    ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, advise, seconds_left,
 };
 use crate::model::findings::{Notice, ProblemList};
 use crate::model::policy::{CapacityEstimate, Explanation, Policy, ScalingAction, Thresholds};
@@ -112,7 +112,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
     let sentence = decision.sentence(&explanation);
     let recommendation = match decision.action {
         ScalingAction::NoChange => sentence,
-        action => format!("{action}: {sentence}"),
+        action => advise!("{action}: {}", sentence),
     };
 
     let mut release = json!(ReleaseProgress::new(observation, spec, &evaluation.policy));
@@ -257,7 +257,7 @@ pub fn operation(state: &OperationState) -> Value {
     let outcome = state.outcome.as_ref();
     json!({
         "success": outcome.is_some_and(Outcome::is_done) && !state.has_unconfirmed(),
-        "msg": outcome.map_or("it did not end", Outcome::text),
+        "msg": outcome.map_or_else(|| "it did not end".into(), Outcome::text),
         "operation": progress(state),
     })
 }

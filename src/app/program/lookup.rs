@@ -9,7 +9,10 @@ use super::subject::{Subject, Unconfigured, WatchedGroup};
 use crate::config::Environment;
 use crate::control::observe::{Gap, MetricSelection};
 use crate::io::cloud::Cloud;
-use crate::model::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
+use crate::model::cluster::{
+    Droplet, Group, GroupId, LogSource, Message, Resources, advise, short_list,
+};
+use crate::util::advice::dropscale;
 use crate::util::suggest::did_you_mean;
 
 /// What a command line asks for. Without a configuration, `--cluster` takes the place of the
@@ -94,10 +97,11 @@ fn missing_cluster(account: &Unconfigured, environment: &Environment) -> Failure
     {
         return Failure::new(Exit::Usage, service.explain_missing_config());
     }
-    usage(
-        "no configuration found. Name a droplet or a group: `dropscale status` lists them. \
-         `dropscale init` sets up a cluster",
-    )
+    usage(advise!(
+        "no configuration found. Name a droplet or a group: {} lists them. {} sets up a cluster",
+        dropscale("status"),
+        dropscale("init")
+    ))
 }
 
 async fn find_in_account(
@@ -280,6 +284,6 @@ impl AccountListing {
     }
 }
 
-fn usage(text: impl Into<String>) -> Failure {
+fn usage(text: impl Into<Message>) -> Failure {
     Failure::new(Exit::Usage, text.into())
 }

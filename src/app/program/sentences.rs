@@ -17,7 +17,7 @@ use crate::control::worker::{
     AppState, Command, ConfirmedReplacement, EventKind, WaitingChange, Workload,
 };
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{DropletId, Nonce, Reservation};
+use crate::model::cluster::{Advice, DropletId, Nonce, Reservation};
 use crate::model::policy::Refusal;
 use crate::tui::App;
 use crate::tui::fixtures::{self, BASE, Fixture};
@@ -97,15 +97,15 @@ fn sentences_of_kind(kind: Kind) -> Vec<String> {
     let droplet = None;
     let ended = |outcome| EventKind::OperationEnded { kind, droplet, outcome };
     let events = [
-        EventKind::OperationStarted { kind, droplet, reason: "REASON".to_owned() },
-        ended(Outcome::Done("RESULT".to_owned())),
-        ended(Outcome::Refused("REASON".to_owned())),
-        ended(Outcome::Failed("ERROR".to_owned())),
+        EventKind::OperationStarted { kind, droplet, reason: "REASON".into() },
+        ended(Outcome::Done("RESULT".into())),
+        ended(Outcome::Refused("REASON".into())),
+        ended(Outcome::Failed("ERROR".into())),
         EventKind::OperationDropped(kind),
     ];
 
     let mut lines = vec![format!("dialog    {}? [{}]", kind.words().title, kind.words().button)];
-    lines.extend(events.iter().map(|event| format!("event     {}", event.text())));
+    lines.extend(events.iter().map(|event| format!("event     {}", event.text().plain())));
     lines.push(format!("history   {} before it started", kind.describe_fate("cancelled")));
     lines.push(format!("incident  Before that, {}.", kind.describe_failure()));
     lines
@@ -115,7 +115,7 @@ fn sentences_of_operation(kind: Kind, count: u64) -> Vec<String> {
     let state = during(kind, count);
     let headline = screen(&state, "")[2].trim().split("  ").next().unwrap().to_owned();
     let quit = paragraph(&screen(&state, "q"), "dropscale is still");
-    let exit = unfinished(&state, &state).concat();
+    let exit = unfinished(&state, &state).iter().map(Advice::plain).collect::<String>();
     let first_sentence = |text: &str| text.split(". ").next().unwrap().to_owned();
     vec![
         format!("headline  {headline}"),
@@ -156,7 +156,7 @@ fn sentences_of_waiting_changes() -> Vec<String> {
             WaitingChange::Replacement(confirmed) => Command::Replace { cluster: 0, confirmed },
         };
         lines.push(format!("headline  Next: {}", verb.imperative(&object)));
-        lines.push(format!("exit      {}", not_sent(&command, &state).unwrap()));
+        lines.push(format!("exit      {}", not_sent(&command, &state).unwrap().plain()));
     }
     lines
 }

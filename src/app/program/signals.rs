@@ -14,10 +14,16 @@ use tokio_util::sync::CancellationToken;
 use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::session::block_on;
+use crate::model::cluster::{Advice, advise};
+use crate::util::advice::dropscale;
 
 /// The failure of a program that has not waited for the end of an interrupted operation.
-pub const ABANDONED: &str =
-    "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
+pub fn abandoned() -> Advice {
+    advise!(
+        "exited before the operation finished. Run {} to finish or undo it",
+        dropscale("doctor --fix")
+    )
+}
 
 /// How long a program that was asked to end waits for its terminal.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -107,7 +113,7 @@ impl Signals {
         tokio::select! {
             biased;
             result = work => Ok(result),
-            () = two_signals => Err(Failure::new(Exit::Failed, ABANDONED)),
+            () = two_signals => Err(Failure::new(Exit::Failed, abandoned())),
         }
     }
 }

@@ -282,7 +282,7 @@ impl WatchedGroup {
     /// Returns the `init` command that turns the group into a cluster.
     pub async fn init_command(&self) -> Option<String> {
         let command = self.known.lock().await.resources.init_command(&self.group, None)?;
-        Some(format!("{command}{}", self.account.command_flags))
+        Some(command.with_flags(&self.account.command_flags.flags).plain())
     }
 }
 

@@ -1,21 +1,21 @@
 //! The operations that a stopped program leaves unfinished.
 
-use crate::control::scaling::{HOW_TO_CHECK, Kind, OperationState, Outcome, Phase};
+use crate::control::scaling::{Kind, OperationState, Outcome, Phase, how_to_check};
 use crate::control::worker::{
     AppState, ClusterState, Command, EventKind, WaitingChange, cluster_flag,
 };
-use crate::model::cluster::{Member, PROTECT_TAG, short_list};
-use crate::util::advice::{add_flags, tag_droplet};
+use crate::model::cluster::{Advice, Member, PROTECT_TAG, advise, short_list};
+use crate::util::advice::{dropscale, tag_droplet};
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
-pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
+pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
     let mut lines = Vec::new();
     for cluster in &before.clusters {
         for check in cluster.checks() {
             let outcome = find_again(check, after).and_then(|latest| latest.outcome.as_ref());
             if !outcome.is_some_and(Outcome::is_done) {
-                let advice = add_flags(HOW_TO_CHECK, &cluster_flag(before, cluster));
-                lines.push(format!("Stopped waiting for {}. {advice}", check.names().join(", ")));
+                let advice = how_to_check().with_flags(&cluster_flag(before, cluster));
+                lines.push(advise!("Stopped waiting for {}. {}", check.names().join(", "), advice));
             }
         }
         let Some(operation) = cluster.running_change() else {
@@ -38,7 +38,7 @@ fn find_again<'a>(operation: &OperationState, state: &'a AppState) -> Option<&'a
     operations.find(|other| other.nonce == operation.nonce)
 }
 
-fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
+fn warn_of_returning_clones(operation: &OperationState) -> Vec<Advice> {
     let mut lines = Vec::new();
     for clone in &operation.clones {
         let was_returning = clone.phases.iter().any(|state| state.phase == Phase::Attach);
@@ -48,15 +48,14 @@ fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
             && let Some(id) = clone.droplet
         {
             let command = tag_droplet(id, PROTECT_TAG);
-            lines.push(format!(
-                "That may still remove {name}. To keep it, first give it the tag {PROTECT_TAG}: `{command}`"
+            lines.push(advise!("That may still remove {name}. To keep it, first give it the tag {PROTECT_TAG}: `{command}`"
             ));
         }
     }
     lines
 }
 
-fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState) -> String {
+fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState) -> Advice {
     let work = operation.describe_work();
     let phase = match operation.current() {
         Some(current) => format!(" ({})", operation.describe(current.phase)),
@@ -64,31 +63,33 @@ fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState
     };
 
     let advice = advise(cluster, state);
-    format!("Unfinished in {}: {work}{phase}. {advice}", cluster.spec.name)
+    advise!("Unfinished in {}: {work}{phase}. {}", cluster.spec.name, advice)
 }
 
 /// Names the clones that are on their way after an operation of this program.
-fn describe_arrivals(cluster: &ClusterState, state: &AppState) -> Option<String> {
+fn describe_arrivals(cluster: &ClusterState, state: &AppState) -> Option<Advice> {
     let clones: Vec<&Member> = cluster.observation()?.on_their_way().collect();
     if clones.is_empty() || cluster.operation.is_none() {
         return None;
     }
     let names = short_list(&clones, |clone| clone.droplet.name.clone());
-    Some(format!("Unfinished in {}: adding {names}. {}", cluster.spec.name, advise(cluster, state)))
+    Some(advise!("Unfinished in {}: adding {names}. {}", cluster.spec.name, advise(cluster, state)))
 }
 
-fn advise(cluster: &ClusterState, state: &AppState) -> String {
+fn advise(cluster: &ClusterState, state: &AppState) -> Advice {
     let advice = if state.demo {
-        "The demo's cloud is gone"
+        "The demo's cloud is gone".into()
     } else {
-        "The next scaling operation will finish or undo this. To do it now, run `dropscale \
-         doctor --fix`"
+        advise!(
+            "The next scaling operation will finish or undo this. To do it now, run {}",
+            dropscale("doctor --fix")
+        )
     };
-    add_flags(advice, &cluster_flag(state, cluster))
+    advice.with_flags(&cluster_flag(state, cluster))
 }
 
 /// Describes a change that has not reached the control loop.
-pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
+pub fn not_sent(command: &Command, state: &AppState) -> Option<Advice> {
     let (cluster, change) = match command {
         Command::Run { cluster, operation } => (cluster, operation.kind().words().name),
         Command::Resize { cluster, resize: Some(resize) } => {
@@ -104,18 +105,18 @@ pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
     Some(not_started(change, &state.clusters.get(*cluster)?.spec.name))
 }
 
-fn not_started(change: &str, cluster: &str) -> String {
-    format!("Not started in {cluster}: {}", change.to_lowercase())
+fn not_started(change: &str, cluster: &str) -> Advice {
+    advise!("Not started in {cluster}: {}", change.to_lowercase())
 }
 
 /// Describes the confirmed operations that were dropped between two states, and the pauses and
 /// limits that were not written.
-pub fn not_carried_out(before: &AppState, after: &AppState) -> Vec<String> {
+pub fn not_carried_out(before: &AppState, after: &AppState) -> Vec<Advice> {
     let clusters = before.clusters.iter().zip(&after.clusters);
     clusters.flat_map(|(before, after)| not_carried_out_in(before, after)).collect()
 }
 
-fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<String> {
+fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<Advice> {
     let known = before.events.last();
     let mut lines = Vec::new();
     for event in after.events.iter() {
@@ -133,7 +134,7 @@ fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<String
             EventKind::OperationEnded { kind, outcome, .. }
                 if kind.needs_no_lock() && !outcome.is_done() =>
             {
-                lines.push(format!(
+                lines.push(advise!(
                     "{} failed in {cluster}: {}",
                     kind.words().name,
                     outcome.text()
@@ -166,7 +167,9 @@ mod tests {
               operation will finish or undo this. To do it now, run `dropscale doctor --fix`"]
         );
         assert!(
-            unfinished(&fixture().demo().build(), &after)[0].contains("The demo's cloud is gone")
+            unfinished(&fixture().demo().build(), &after)[0]
+                .plain()
+                .contains("The demo's cloud is gone")
         );
         let mut stopped = fixture().build();
         let kind = EventKind::OperationDropped(Kind::Reboot);
@@ -177,8 +180,8 @@ mod tests {
             Arc::make_mut(after.clusters[0].operation.as_mut().unwrap()).outcome = Some(outcome);
             unfinished(&before, &after).len()
         };
-        assert_eq!(finish(Outcome::Failed("stopped".to_owned())), 1);
-        assert_eq!(finish(Outcome::Done(String::new())), 0);
+        assert_eq!(finish(Outcome::Failed("stopped".into())), 1);
+        assert_eq!(finish(Outcome::Done(Default::default())), 0);
         assert_eq!(unfinished(&Fixture::new(3).build(), &after), [""; 0]);
     }
 }

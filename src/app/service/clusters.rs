@@ -20,7 +20,7 @@ use crate::control::worker::{
     start_reviews,
 };
 use crate::io::cloud::Cloud;
-use crate::model::cluster::{ClusterSpec, elapsed};
+use crate::model::cluster::{Advice, ClusterSpec, elapsed};
 use crate::model::findings::Notice;
 
 /// How long operations may take to release their locks when the service stops.
@@ -228,7 +228,7 @@ impl<'a> Clusters<'a> {
     }
 
     /// Stops all control loops. Returns a line for each operation that remains unfinished.
-    pub async fn stop(self) -> Vec<String> {
+    pub async fn stop(self) -> Vec<Advice> {
         let running = self.running.borrow().clone();
         let stop = async |cluster: &Arc<Running>| {
             let before = cluster.state();

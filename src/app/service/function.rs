@@ -17,7 +17,7 @@ use crate::control::scaling::{Change, Kind, Operation, OperationState};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
 use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
-use crate::model::cluster::Arrival;
+use crate::model::cluster::{Arrival, ToAdvice};
 use crate::model::policy::Refusal;
 
 /// How long the API's own description of the droplets is kept, so that no client can use up the API
@@ -184,7 +184,7 @@ async fn scale(running: &Running, kind: Kind) -> Value {
     // Only one request may scale at a time, because two could not tell their results apart.
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
-        return refused(&before.clusters[0].explain(&Refusal::Busy).to_string());
+        return refused(&before.clusters[0].explain(&Refusal::Busy).plain());
     }
 
     let command = match plan(&before, kind) {
@@ -211,7 +211,7 @@ async fn scale(running: &Running, kind: Kind) -> Value {
             wait_for_arrival(running, (**ended).clone()).await
         }
         (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended),
-        _ => refused(&event.text()),
+        _ => refused(&event.text().plain()),
     }
 }
 
@@ -233,14 +233,14 @@ async fn wait_for_arrival(running: &Running, mut addition: OperationState) -> Va
 
 fn plan(state: &AppState, kind: Kind) -> Result<Operation, String> {
     if let Some(refusal) = state.refusal() {
-        return Err(refusal.to_string());
+        return Err(refusal.to_advice().plain());
     }
 
     let cluster = &state.clusters[0];
     let change = Change::of_key(kind, None).ok_or(documents::NOT_READ)?;
     match cluster.plan_change(&change) {
         Some(Ok(plan)) => Ok(Operation::requested(plan.change)),
-        Some(Err(refusal)) => Err(cluster.explain(&refusal).to_string()),
+        Some(Err(refusal)) => Err(cluster.explain(&refusal).plain()),
         None => Err(documents::NOT_READ.to_owned()),
     }
 }

@@ -52,7 +52,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::token_expiry::expiry_warning;
 use crate::config::{AlertEvent, Config, Environment, Flags};
-use crate::model::cluster::short_list;
+use crate::model::cluster::{advise, short_list};
 
 /// How often the control loops are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -156,7 +156,7 @@ impl<'a> Service<'a> {
     async fn stop(self) {
         supervisor::notify("STOPPING=1");
         for line in self.clusters.stop().await {
-            tracing::warn!("{line}");
+            tracing::warn!(message = line.for_log());
         }
         tracing::info!("Stopped");
     }
@@ -291,9 +291,11 @@ impl ConfigFile<'_> {
         let config = match loaded {
             Ok(config) => config,
             Err(errors) => {
-                tracing::error!(
-                    "Keeping the old configuration, because the new one is invalid: {errors}"
+                let text = advise!(
+                    "Keeping the old configuration, because the new one is invalid: {}",
+                    errors
                 );
+                tracing::error!(message = text.for_log());
                 return None;
             }
         };

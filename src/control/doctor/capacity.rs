@@ -2,9 +2,10 @@
 //! so these are notes, which change no exit code.
 
 use super::{Diagnosis, Topic};
-use crate::model::cluster::Observation;
+use crate::model::cluster::{Advice, Observation, advise};
 use crate::model::findings::{Finding, FindingKind, Level};
 use crate::model::policy::{Harm, Policy};
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 /// `policy` has the limits that are in force now.
@@ -47,16 +48,21 @@ pub(crate) fn check_capacity(
 
 fn describe_responses(harm: Harm) -> Diagnosis {
     let problem = format!("{} ({})", harm.title().to_lowercase(), harm.evidence());
-    let solution = "Run `dropscale status` to see what autoscaling does about it".to_owned();
+    let solution = advise!("Run {} to see what autoscaling does about it", dropscale("status"));
     Diagnosis::new(Level::Info, Topic::Cluster, problem, "", solution)
 }
 
-fn how_to_grow(observation: &Observation, policy: &Policy) -> String {
+fn how_to_grow(observation: &Observation, policy: &Policy) -> Advice {
     if observation.count() >= policy.max {
-        return format!(
-            "The maximum of {} is reached. Raise `max`, or use `dropscale limits`",
-            policy.max
+        return advise!(
+            "The maximum of {} is reached. Raise `max`, or use {}",
+            policy.max,
+            dropscale("limits")
         );
     }
-    "Run `dropscale up`. If autoscaling runs, `dropscale status` says what it waits for".to_owned()
+    advise!(
+        "Run {}. If autoscaling runs, {} says what it waits for",
+        dropscale("up"),
+        dropscale("status")
+    )
 }

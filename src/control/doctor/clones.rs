@@ -69,7 +69,7 @@ mod tests {
         };
         let notes = clone_differences(&base, |tag| tag == "web");
         assert_eq!(
-            (notes.len(), notes[1].problem.as_str()),
+            (notes.len(), notes[1].problem.plain().as_str()),
             (3, "base has tags that clones do not get: db-access")
         );
         assert!(clone_differences(&Droplet::example(1, "base"), |_| true).is_empty());

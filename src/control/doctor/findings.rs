@@ -6,7 +6,6 @@ use crate::model::cluster::{Problem, Stage};
 use crate::model::findings::{
     Finding, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding,
 };
-use crate::util::text::capitalize;
 
 pub fn check(facts: &Facts<'_>, problems: &ProblemList) -> Vec<Diagnosis> {
     let real = problems.with_only(|finding| {
@@ -35,7 +34,7 @@ impl Diagnosis {
         let prices: Vec<f64> = wasted.iter().filter_map(|finding| finding.price).collect();
 
         let topic = topic(&notice);
-        let solution = capitalize(&notice.solution.to_string());
+        let solution = notice.solution.clone().in_shell().capitalized();
         Self {
             droplets,
             monthly: if prices.is_empty() { None } else { Some(prices.iter().sum()) },

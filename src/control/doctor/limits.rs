@@ -2,6 +2,7 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::control::observe::steps_per_reading;
+use crate::model::cluster::{Setting, advise};
 use crate::model::findings::Level;
 use crate::util::amount::plural;
 
@@ -93,10 +94,10 @@ fn explain_droplet_limit(limit: usize, others: usize, max: usize, facts: &Facts<
     } else {
         format!("The cluster cannot grow beyond {}.", plural(limit - others, "droplet"))
     };
-    let solution = format!(
+    let solution = advise!(
         "Request a higher limit at https://cloud.digitalocean.com/account/team/resource_limits, \
-         or lower `max` in [clusters.{}]",
-        facts.spec.name
+         or lower {}",
+        Setting::new("max").of_cluster(&facts.spec.name)
     );
     Diagnosis::new(Level::Warning, Topic::Limits, problem, &consequence, solution)
 }

@@ -3,7 +3,9 @@
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
-use crate::model::cluster::{Droplet, LoadBalancer, MAX_MEMBERS_BY_ID, Membership, short_list};
+use crate::model::cluster::{
+    Droplet, LoadBalancer, MAX_MEMBERS_BY_ID, Membership, Setting, advise, short_list,
+};
 use crate::model::findings::Level;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,7 +146,7 @@ impl BalancerFault {
                     "the cluster's droplets are behind the load balancer {other:?}, not {name:?}"
                 ),
                 "New droplets get the requests of another application.",
-                format!("Set `load_balancer = \"{other}\"` in [clusters.{cluster}]"),
+                advise!("Set {}", Setting::new("load_balancer").to_text(other).of_cluster(cluster)),
             ),
             Self::OtherTag { name, tag, settings } => (
                 format!(
@@ -152,7 +154,8 @@ impl BalancerFault {
                      droplet of the cluster has"
                 ),
                 "They get no requests.",
-                format!("At {settings}/droplets, select the tag {:?} instead", facts.spec.tag),
+                format!("At {settings}/droplets, select the tag {:?} instead", facts.spec.tag)
+                    .into(),
             ),
             Self::Unreachable { name, vpc, is_configured } => (
                 format!(
@@ -161,9 +164,9 @@ impl BalancerFault {
                 "It cannot reach them.",
                 match vpc {
                     Some(vpc) if *is_configured => {
-                        format!("Set `vpc = \"{vpc}\"` in [clusters.{cluster}.clone]")
+                        advise!("Set `vpc = \"{vpc}\"` in [clusters.{cluster}.clone]")
                     }
-                    _ => format!(
+                    _ => advise!(
                         "Create one beside the droplets: {}. Then point your domain to it",
                         create(&format!("{name}-2"), facts)
                     ),
@@ -175,7 +178,7 @@ impl BalancerFault {
                      {MAX_MEMBERS_BY_ID}"
                 ),
                 "The cluster cannot grow to its maximum.",
-                format!(
+                advise!(
                     "At {settings}/droplets, select the tag {tag:?} instead. Or lower `max` from \
                      {max} to {MAX_MEMBERS_BY_ID}"
                 ),

@@ -11,9 +11,11 @@ use crate::io::hook::HookError;
 use crate::io::live::{ProbeFailure, try_probe};
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{
-    CloneSpec, Droplet, DropletStatus, HookCommand, Nonce, Observation, ReleaseState, Role,
+    Advice, CloneSpec, Droplet, DropletStatus, HookCommand, Nonce, Observation, ReleaseState, Role,
+    advise,
 };
 use crate::model::findings::Level;
+use crate::util::advice::dropscale;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -42,10 +44,10 @@ pub(crate) async fn check_by_login(
     if let Err(ProbeFailure::Login(error)) = &probe {
         let problem = format!("cannot log in to {name}: {error}");
         let solution = match login.user_advice(error) {
-            Some(advice) => format!("Try `dropscale ssh`. {advice}"),
-            None => "Try `dropscale ssh`".to_owned(),
+            Some(advice) => advise!("Try {}. {advice}", dropscale("ssh")),
+            None => advise!("Try {}", dropscale("ssh")),
         };
-        let failure = about_base(Level::Warning, problem, "Nothing was checked there.", &solution);
+        let failure = about_base(Level::Warning, problem, "Nothing was checked there.", solution);
         return LoginChecks { diagnoses: vec![failure], surveys: Vec::new() };
     }
 
@@ -77,8 +79,13 @@ pub(crate) async fn check_by_login(
     LoginChecks { diagnoses, surveys }
 }
 
-fn about_base(level: Level, problem: String, consequence: &str, solution: &str) -> Diagnosis {
-    Diagnosis::new(level, Topic::BaseDroplet, problem, consequence, solution.to_owned())
+fn about_base(
+    level: Level,
+    problem: String,
+    consequence: &str,
+    solution: impl Into<Advice>,
+) -> Diagnosis {
+    Diagnosis::new(level, Topic::BaseDroplet, problem, consequence, solution)
 }
 
 /// Returns the time after which changes on the base droplet are missing from clones. `None` if
@@ -123,8 +130,10 @@ fn explain_old_dispatcher(name: &str) -> Diagnosis {
         Level::Error,
         format!("{name} has the dispatcher of 0.3.0"),
         "It refuses every hook.",
-        "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run `dropscale \
-         deploy`",
+        advise!(
+            "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run {}",
+            dropscale("deploy")
+        ),
     )
 }
 

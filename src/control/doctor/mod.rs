@@ -54,7 +54,7 @@ pub use token::{MissingScopes, SCOPES};
 pub(crate) use unchecked::{AccountPart, Unchecked};
 pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
-use crate::model::cluster::{Droplet, DropletId};
+use crate::model::cluster::{Advice, Droplet, DropletId};
 use crate::model::findings::{Level, Notice, ProblemList};
 
 /// What a problem is about.
@@ -80,11 +80,11 @@ pub struct Diagnosis {
     /// How important the problem is.
     pub level: Level,
     pub about: Topic,
-    pub problem: String,
+    pub problem: Advice,
     /// The consequence of the problem. Empty if `problem` already states it.
     pub consequence: String,
     /// What to do, with the command or the address.
-    pub solution: String,
+    pub solution: Advice,
     /// The droplets that have the problem.
     pub droplets: Vec<DropletId>,
     /// The known monthly price of the affected droplets that are billed without getting traffic.
@@ -142,17 +142,16 @@ impl Diagnosis {
     fn new(
         level: Level,
         about: Topic,
-        problem: String,
+        problem: impl Into<Advice>,
         consequence: &str,
-        solution: String,
+        solution: impl Into<Advice>,
     ) -> Self {
-        let consequence = consequence.to_owned();
         Self {
             level,
             about,
-            problem,
-            consequence,
-            solution,
+            problem: problem.into(),
+            consequence: consequence.to_owned(),
+            solution: solution.into(),
             droplets: Vec::new(),
             monthly: None,
             unpriced: 0,

@@ -4,8 +4,9 @@ use jiff::Timestamp;
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
-use crate::model::cluster::{DropletId, Image, Role, Size, short_list};
+use crate::model::cluster::{DropletId, Image, Role, Size, advise, short_list};
 use crate::model::findings::Level;
+use crate::util::advice::{ShellCommand, dropscale};
 
 /// Actions that change what is on a droplet's disk, or what runs on it.
 const CHANGING_ACTIONS: [&str; 4] = ["rebuild", "restore", "resize", "change_kernel"];
@@ -21,7 +22,7 @@ enum SnapshotFault {
     /// The snapshot is so old that the base droplet has probably changed.
     Old { name: String, days: u64 },
     /// Clones were created from another snapshot.
-    OldClones { name: String, clones: Vec<String>, removal: String },
+    OldClones { name: String, clones: Vec<String>, removal: ShellCommand },
 }
 
 /// What happened to the base droplet.
@@ -135,7 +136,7 @@ impl SnapshotFault {
                     available.join(", ")
                 ),
                 "No droplets can be added.",
-                format!(
+                advise!(
                     "Copy it there: `doctl compute image-action transfer {id} --region {region} \
                      --wait`"
                 ),
@@ -152,7 +153,7 @@ impl SnapshotFault {
                          {disk_gib} GB"
                     ),
                     "No droplets of this size can be added.",
-                    format!(
+                    advise!(
                         "Set a size with a larger disk in [clusters.{}.clone]{example}",
                         facts.spec.name
                     ),
@@ -171,14 +172,14 @@ impl SnapshotFault {
                          {taken_on}"
                     ),
                     "New droplets run an older version than the base droplet.",
-                    format!("Take a new one: {}", take(*base, name)),
+                    advise!("Take a new one: {}", take(*base, name)),
                 )
             }
             Self::Old { name, days } => (
                 Level::Info,
                 format!("the snapshot {name:?} is {days} days old"),
                 "Clones lack what has changed on the base droplet since.",
-                "Take a fresh one and release it: `dropscale deploy`".to_owned(),
+                advise!("Take a fresh one and release it: {}", dropscale("deploy")),
             ),
             Self::OldClones { name, clones, removal } => {
                 let names = short_list(clones, String::clone);
@@ -190,7 +191,7 @@ impl SnapshotFault {
                          one"
                     ),
                     "Droplets may run different versions.",
-                    format!("Replace them one by one: `dropscale up`, then `{removal}`"),
+                    advise!("Replace them one by one: {}, then {}", dropscale("up"), removal),
                 )
             }
         };

@@ -6,7 +6,7 @@ use super::{Diagnosis, SurveyLogin};
 use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
 use crate::io::ssh::SshError;
-use crate::model::cluster::{Droplet, LoadBalancer};
+use crate::model::cluster::{Advice, Droplet, LoadBalancer};
 use crate::model::findings::Level;
 use crate::model::survey::{
     Danger, Facts, Finding, Forwarding, SurveyReport, Topic, connection_notes, judge_base,
@@ -122,11 +122,11 @@ impl Survey {
         }
     }
 
-    pub fn without_login(droplet: &Droplet, remedy: &str) -> Self {
+    pub fn without_login(droplet: &Droplet, remedy: impl Into<Advice>) -> Self {
         Self::skipped(droplet, "local data, redirects and jobs need a login", remedy)
     }
 
-    fn skipped(droplet: &Droplet, reason: &str, remedy: &str) -> Self {
+    fn skipped(droplet: &Droplet, reason: &str, remedy: impl Into<Advice>) -> Self {
         let mut report = SurveyReport::default();
         report.add_gap(Topic::Droplet, reason, remedy);
         Self { droplet: droplet.clone(), report, facts: None }

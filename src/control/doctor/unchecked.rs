@@ -2,7 +2,9 @@
 
 use super::{Diagnosis, Topic};
 use crate::io::cloud::{CloudError, CloudErrorKind};
+use crate::model::cluster::{Advice, advise};
 use crate::model::findings::Level;
+use crate::util::advice::dropscale;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AccountPart {
@@ -96,18 +98,21 @@ fn explain_missing_scopes(gaps: &[&Unchecked]) -> Diagnosis {
     let scopes: Vec<&str> = gaps.iter().filter_map(|gap| gap.missing_scope()).collect();
 
     let problem = format!("not checked, because the token may not read them: {}", names.join(", "));
-    let solution =
-        format!("Run `dropscale doctor` once with a token that also has {}", scopes.join(", "));
+    let solution = advise!(
+        "Run {} once with a token that also has {}",
+        dropscale("doctor"),
+        scopes.join(", ")
+    );
     Diagnosis::new(Level::Info, Topic::Token, problem, &risks.join(" "), solution)
 }
 
 /// Returns what to do about a read that failed.
-pub(super) fn how_to_read(error: &CloudError) -> String {
+pub(super) fn how_to_read(error: &CloudError) -> Advice {
     match error.kind {
-        CloudErrorKind::MissingScope { scope } => format!("Create a token that also has {scope}"),
+        CloudErrorKind::MissingScope { scope } => advise!("Create a token that also has {scope}"),
         _ if error.is_transient() || error.is_not_found() => {
-            "Run `dropscale doctor` later".to_owned()
+            advise!("Run {} later", dropscale("doctor"))
         }
-        _ => error.advice(),
+        _ => error.advice().into(),
     }
 }

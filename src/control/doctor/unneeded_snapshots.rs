@@ -44,7 +44,7 @@ fn explain_error(error: &SnapshotUsesError) -> Diagnosis {
     let consequence = "No release deletes any meanwhile.";
     let solution = match error {
         SnapshotUsesError::Cloud(error) => how_to_read(error),
-        SnapshotUsesError::UnknownImage(_) => "Run the command again later".to_owned(),
+        SnapshotUsesError::UnknownImage(_) => "Run the command again later".into(),
     };
     Diagnosis::new(Level::Info, Topic::Snapshot, problem, consequence, solution)
 }

@@ -161,7 +161,7 @@ impl Journal {
                 if record.event == RecordKind::Ended
                     && let Some(outcome) = state.outcome.clone()
                 {
-                    record = record.outcome(&outcome.short_of(shortfall.as_deref()));
+                    record = record.outcome(&outcome.short_of(shortfall.as_ref()));
                 }
                 writer.write(Record { account: account.clone(), ..record });
             }

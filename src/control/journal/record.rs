@@ -115,8 +115,8 @@ impl Record {
     ) -> Self {
         Self {
             kind: Some(kind.key().to_owned()),
-            text: Some(decision.sentence(&why)),
-            reason: Some(why.cause),
+            text: Some(decision.sentence(&why).plain()),
+            reason: Some(why.cause.plain()),
             decision: serde_json::to_value(decision).ok(),
             ..Self::new(decision.at, cluster, RecordKind::Evaluation)
         }
@@ -148,7 +148,7 @@ impl Record {
             Outcome::Refused(_) => "refused",
             Outcome::Failed(_) => "failed",
         };
-        Self { outcome: Some(word.to_owned()), text: Some(outcome.text().to_owned()), ..self }
+        Self { outcome: Some(word.to_owned()), text: Some(outcome.text().plain()), ..self }
     }
 
     pub(crate) fn operation_kind(&self) -> Option<Kind> {

@@ -161,7 +161,7 @@ mod tests {
         state.clones[0].droplet = Some(DropletId(3));
         report(&state);
         state.clones[0].phases[1].ended_at = Some(at(6));
-        state.outcome = Some(Outcome::Done("it serves".to_owned()));
+        state.outcome = Some(Outcome::Done("it serves".into()));
         state.ended_at = Some(at(6));
         report(&state);
         report(&state);

@@ -1,10 +1,8 @@
 //! The answers of [`super::next`], and their words.
 
-use std::fmt;
-
 use super::{Overload, Situation};
 use crate::control::scaling::Operation;
-use crate::model::cluster::{DropletId, Member, WaitingPerson};
+use crate::model::cluster::{Advice, DropletId, Member, ToAdvice, WaitingPerson, advise};
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
 use crate::model::release::{Blockage, LoadWait, NextStep, StepAction, Waiting, droplet_names};
@@ -27,7 +25,7 @@ pub(crate) struct NextOperation {
     /// The step of a release that the operation makes.
     pub step: Option<StepAction>,
     /// The message to show before the operation starts.
-    pub announcement: Option<String>,
+    pub announcement: Option<Advice>,
 }
 
 impl From<Operation> for NextOperation {
@@ -82,14 +80,14 @@ impl From<Refusal> for BlockReason {
     }
 }
 
-impl fmt::Display for BlockReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for BlockReason {
+    fn to_advice(&self) -> Advice {
         match self {
-            Self::Refused(_, refusal) => refusal.fmt(f),
-            Self::NotDrained(finding) => f.write_str(&finding.text()),
-            Self::Release(blockage) => blockage.fmt(f),
-            Self::Overloaded(overload) => overload.fmt(f),
-            Self::InVain => f.write_str("more clones would not help"),
+            Self::Refused(_, refusal) => refusal.to_advice(),
+            Self::NotDrained(finding) => finding.text(),
+            Self::Release(blockage) => blockage.to_advice(),
+            Self::Overloaded(overload) => overload.to_advice(),
+            Self::InVain => "more clones would not help".into(),
         }
     }
 }
@@ -107,36 +105,34 @@ impl Next {
 
     /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a
     /// release say the same.
-    pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
+    pub fn remark(&self, situation: Situation<'_>) -> Option<Advice> {
         match self {
             Self::Do(next) if next.operation.kind().is_recovery() => {
-                Some(format!("Next: {}", self.describe(situation)))
+                Some(advise!("Next: {}", self.describe(situation)))
             }
             Self::Wait(Delay::HealthChecks(_) | Delay::Person(_))
             | Self::Blocked(BlockReason::Refused(Some(_), _)) => Some(self.describe(situation)),
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
-                refusal.describe_leavers(situation.observation)
+                refusal.describe_leavers(situation.observation).map(Advice::from)
             }
             Self::Do(_) | Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
         }
     }
 
     /// Describes the answer in a sentence without a full stop.
-    pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> String {
+    pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> Advice {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         match self {
             Self::Do(NextOperation { step: Some(step), .. }) => {
                 NextStep::Do(step.clone()).describe(observation, spec)
             }
-            Self::Do(NextOperation { operation, .. }) => {
-                operation.kind().words().activity.to_owned()
-            }
+            Self::Do(NextOperation { operation, .. }) => operation.kind().words().activity.into(),
 
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
-                format!("Waiting: {refusal}")
+                advise!("Waiting: {}", refusal)
             }
             Self::Wait(Delay::Person(person)) => {
-                format!("Waiting for a change that a person has confirmed on {}", person.host)
+                advise!("Waiting for a change that a person has confirmed on {}", person.host)
             }
             Self::Wait(Delay::Arrival(ids)) => {
                 let is_joining =
@@ -144,40 +140,40 @@ impl Next {
                 let (joining, creating): (Vec<DropletId>, _) =
                     ids.iter().copied().partition(is_joining);
                 if creating.is_empty() {
-                    return format!("Waiting for the load balancer to confirm {}", names(&joining));
+                    return advise!("Waiting for the load balancer to confirm {}", names(&joining));
                 }
-                format!("Waiting for DigitalOcean to create {}", names(&creating))
+                advise!("Waiting for DigitalOcean to create {}", names(&creating))
             }
             Self::Wait(Delay::Continuation(ids)) => {
-                format!("Waiting for an operation to continue with {}", names(ids))
+                advise!("Waiting for an operation to continue with {}", names(ids))
             }
             Self::Wait(Delay::DrainCommand(ids)) => {
-                format!("Waiting for `clone.drain` on {}", names(ids))
+                advise!("Waiting for `clone.drain` on {}", names(ids))
             }
             Self::Wait(Delay::HealthChecks(ids)) => {
-                format!("Waiting for `clone.check` on {}", names(ids))
+                advise!("Waiting for `clone.check` on {}", names(ids))
             }
-            Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
+            Self::Wait(Delay::Jobs(ids)) => advise!("Waiting for the jobs on {}", names(ids)),
             Self::Wait(Delay::Release(waiting)) => {
                 NextStep::Wait(waiting.clone()).describe(observation, spec)
             }
             Self::Wait(Delay::Load(wait)) => wait.describe(observation),
 
             Self::Blocked(BlockReason::Release(blockage)) => {
-                format!("The release is blocked: {blockage}")
+                advise!("The release is blocked: {}", blockage)
             }
             Self::Blocked(BlockReason::Refused(Some(operation), refusal)) => {
-                format!(
+                advise!(
                     "{} is refused: {}",
                     operation.kind().words().name,
                     refusal.explain(observation)
                 )
             }
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
-                format!("Blocked: {}", refusal.explain(observation))
+                advise!("Blocked: {}", refusal.explain(observation))
             }
-            Self::Blocked(reason) => format!("Blocked: {reason}"),
-            Self::Done => "Nothing to do".to_owned(),
+            Self::Blocked(reason) => advise!("Blocked: {}", reason),
+            Self::Done => "Nothing to do".into(),
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn recovery(
 
 /// Like [`recovery`], before another operation that a person has asked for.
 pub(super) fn recover_first(observation: &Observation) -> Option<Next> {
-    let announcement = Some("Resuming an earlier operation first".to_owned());
+    let announcement = Some("Resuming an earlier operation first".into());
     Some(Next::Do(NextOperation { announcement, ..recovery(observation, None)?.into() }))
 }
 

@@ -4,7 +4,7 @@
 use super::finish::recovery;
 use super::{BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, ConfirmedRelease, Operation};
-use crate::model::cluster::{Observation, Verdict};
+use crate::model::cluster::{Advice, Observation, Verdict};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Deployment, NextStep, PacedStep, ReleaseStart, Rollout, StepAction, next_paced_step,
@@ -50,7 +50,7 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
     }
 }
 
-fn attempt_step(step: StepAction, announcement: Option<String>, situation: Situation<'_>) -> Next {
+fn attempt_step(step: StepAction, announcement: Option<Advice>, situation: Situation<'_>) -> Next {
     if let Some(wait) = situation.wait_for_rollback().or_else(|| situation.wait_for_checks()) {
         return wait;
     }

@@ -8,7 +8,7 @@ use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, ToAdvice};
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
@@ -72,7 +72,7 @@ pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
         .unwrap_or_else(|| Operation::requested(Change::Roll(task)));
     match situation.plan(&operation) {
         Ok(plan) => Next::Do(NextOperation {
-            announcement: Some(plan.text.to_string()),
+            announcement: Some(plan.text.to_advice()),
             ..operation.into()
         }),
         Err(refusal) => Next::Blocked(refusal.into()),

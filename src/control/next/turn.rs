@@ -1,17 +1,18 @@
 //! Decides whether a series may take out its next droplets. A scale-up goes first, and a cluster
 //! keeps the droplets without which it would be overloaded.
 
-use std::fmt;
-
 use jiff::Timestamp;
 
 use super::Situation;
 use crate::control::scaling::advise_addition;
-use crate::model::cluster::{DropletId, LoadSample, Metric, Observation, Role, elapsed};
+use crate::model::cluster::{
+    Advice, DropletId, LoadSample, Metric, Observation, Role, ToAdvice, advise, elapsed,
+};
 use crate::model::policy::evidence::levels::{BUSY_SHARE, OVERLOADED_PERCENT};
 use crate::model::policy::{
     Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, Vote,
 };
+use crate::util::advice::dropscale;
 
 /// The share of their CPUs up to which the remaining queue workers can cope, even above target.
 const BEARABLE_SHARE: f64 = BUSY_SHARE;
@@ -71,16 +72,23 @@ pub(crate) struct Overload {
 }
 
 /// Why no scale-up comes.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Obstacle {
-    #[error("nothing scales it automatically")]
     NoAutoscaling,
-    #[error("autoscaling sees no reason to add one")]
     NotDue,
-    #[error("it cannot scale up: {0}")]
     Refused(Refusal),
-    #[error("autoscaling has not relieved it in time")]
     Overdue,
+}
+
+impl ToAdvice for Obstacle {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::NoAutoscaling => advise!("nothing scales it automatically"),
+            Self::NotDue => advise!("autoscaling sees no reason to add one"),
+            Self::Refused(refusal) => advise!("it cannot scale up: {}", refusal),
+            Self::Overdue => advise!("autoscaling has not relieved it in time"),
+        }
+    }
 }
 
 impl Overload {
@@ -100,26 +108,26 @@ impl Overload {
     }
 
     /// Describes the overload without the advice.
-    pub fn reason(&self) -> String {
-        format!("the cluster is too busy to spare a droplet ({}), and {}", self.load, self.obstacle)
+    pub fn reason(&self) -> Advice {
+        advise!("the cluster is too busy to spare a droplet ({}), and {}", self.load, self.obstacle)
     }
 }
 
-impl fmt::Display for Overload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}. ", self.reason())?;
-        let advice = advise_addition(self.clones);
-        match &self.limit {
-            None => advice.fmt(f),
+impl ToAdvice for Overload {
+    fn to_advice(&self) -> Advice {
+        let addition = advise_addition(self.clones).in_shell();
+        let advice = match &self.limit {
+            None => addition,
             Some(Refusal::AtMaximum { max, .. }) => {
-                let max = max + self.clones;
-                write!(f, "Make room with `dropscale limits --max {max} --until 6h`. {advice}")
+                let raise = dropscale(format!("limits --max {} --until 6h", max + self.clones));
+                advise!("Make room with {}. {}", raise, addition)
             }
             Some(limit) if self.obstacle == Obstacle::Refused(limit.clone()) => {
-                f.write_str("Try again when it is less busy")
+                "Try again when it is less busy".into()
             }
-            Some(limit) => write!(f, "Try again when it is less busy, since {limit}"),
-        }
+            Some(limit) => advise!("Try again when it is less busy, since {}", limit),
+        };
+        advise!("{}. {}", self.reason(), advice)
     }
 }
 
@@ -195,7 +203,7 @@ fn turn_with_room(
     }
 
     match load.warning() {
-        Some(warning) => Turn::Tight(warning.to_string()),
+        Some(warning) => Turn::Tight(warning.to_advice().plain()),
         None if is_complete => Turn::Go,
         None => Turn::Unmeasured,
     }

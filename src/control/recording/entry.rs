@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::restore_advice;
 use super::symptom::{Sighting, Symptom};
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{EventKind, Topic, Witness};
@@ -232,16 +233,22 @@ impl RecordedEvent {
 
     /// Returns the event as the process that recorded it has shown it, as far as that is known.
     pub(crate) fn restore(&self) -> EventKind {
-        let find = |(key, text): &(String, String)| Some((Kind::from_key(key)?, text.clone()));
+        let find =
+            |(key, text): &(String, String)| Some((Kind::from_key(key)?, restore_advice(text)));
         let droplet = self.droplet.map(DropletId);
         if let Some((kind, reason)) = self.operation.as_ref().and_then(find) {
             return EventKind::OperationStarted { kind, droplet, reason };
         }
         let Some((kind, text)) = self.ended.as_ref().and_then(find) else {
-            return EventKind::Finding { level: self.level, droplet, text: self.text.clone() };
+            return EventKind::Finding {
+                level: self.level,
+                droplet,
+                text: restore_advice(&self.text),
+            };
         };
 
         // The recording only keeps the level of an outcome.
+        let text = text.into();
         let (kind, outcome) = match self.level {
             Level::Info if kind.is_scale_down() => (Kind::StartDraining, Outcome::Done(text)),
             Level::Done => (kind, Outcome::Done(text)),

@@ -257,18 +257,18 @@ impl StateRecorder {
 
             let at = event.at.as_second();
             let droplet = event.kind.droplet().map(|id| id.0);
-            let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text());
+            let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text().plain());
             recorded.witness = cluster.witness(event);
             recorded.topic = event.topic;
             match &event.kind {
                 EventKind::OperationStarted { kind, reason, .. } => {
-                    recorded.operation = Some((kind.key().to_owned(), reason.clone()));
+                    recorded.operation = Some((kind.key().to_owned(), reason.plain()));
                 }
                 // Releases and pauses have no event for their start.
                 EventKind::OperationEnded { kind, outcome, .. }
                     if !kind.is_of_release() && !kind.is_of_pause() =>
                 {
-                    recorded.ended = Some((kind.key().to_owned(), outcome.text().to_owned()));
+                    recorded.ended = Some((kind.key().to_owned(), outcome.text().plain()));
                 }
                 // Switching autoscaling on or off concerns this process, not the cluster.
                 EventKind::Autoscaling { .. } | EventKind::AutoscalingRefused(_) => continue,

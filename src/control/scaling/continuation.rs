@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::{CloneProgress, OperationState, Outcome, Phase};
-use crate::model::cluster::{Arrival, DropletId, Observation};
+use crate::model::cluster::{Advice, Arrival, DropletId, Message, Observation, advise};
+use crate::util::advice::dropscale;
 
 impl OperationState {
     /// Returns the new clones whose addition a later operation has to finish.
@@ -49,16 +50,19 @@ impl OperationState {
 
         let outcomes: Vec<&Outcome> =
             self.clones.iter().filter_map(|it| it.outcome.as_ref()).collect();
-        let mut texts: Vec<&str> = outcomes.iter().map(|outcome| outcome.text()).collect();
-        texts.extend(earlier_clones.values().map(Outcome::text));
+        let mut texts: Vec<&Message> = outcomes.iter().map(|outcome| outcome.message()).collect();
+        texts.extend(earlier_clones.values().map(Outcome::message));
         texts.dedup();
-        let text = texts.join("; ");
+        let text = match texts[..] {
+            [only] => only.clone(),
+            _ => Advice::join(texts, "; ").into(),
+        };
         self.outcome = Some(if outcomes.iter().any(|it| matches!(it, Outcome::Failed(_))) {
             Outcome::Failed(text)
         } else if was_complete && outcomes.iter().all(|it| it.is_done()) {
             Outcome::Done(text)
         } else {
-            Outcome::Refused(format!("{text}. That is less than requested"))
+            Outcome::Refused(advise!("{}. That is less than requested", text).into())
         });
         self.ended_at = self.ended_at.max(Some(observation.at));
     }
@@ -95,10 +99,11 @@ impl CloneProgress {
         if is_complete {
             self.enter(Phase::Cleanup, now);
             self.end_phase(now);
-            self.outcome = Some(Outcome::Done(format!("{name} was added")));
+            self.outcome = Some(Outcome::Done(format!("{name} was added").into()));
         } else {
-            let text = format!("{name} did not go into service. Check with `dropscale status`");
-            self.outcome = Some(Outcome::Failed(text));
+            let text =
+                advise!("{name} did not go into service. Check with {}", dropscale("status"));
+            self.outcome = Some(Outcome::Failed(text.into()));
         }
     }
 }

@@ -59,7 +59,7 @@ pub(crate) use replacement::{
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
 pub(crate) use response_watch::{Occasion, Reading, ResponseWatch, ServerErrors};
-pub(crate) use result::{HOW_TO_CHECK, OperationEnd, OperationError, Outdated};
+pub(crate) use result::{OperationEnd, OperationError, Outdated, how_to_check};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;

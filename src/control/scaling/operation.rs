@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{Change, Deployment, Kind, Resize};
-use crate::model::cluster::SnapshotProof;
+use crate::model::cluster::{Advice, SnapshotProof, ToAdvice};
 use crate::model::policy::{Decision, Explanation};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -28,7 +28,7 @@ pub enum Origin {
         /// The size that the cluster must have afterwards, if the command has asked for one.
         required_count: Option<usize>,
         /// The limit that allows only this part of what the person has asked for.
-        shortfall: Option<String>,
+        shortfall: Option<Advice>,
     },
     /// A person has confirmed a number of droplets, and can change it until the cluster is locked.
     Resize(Box<Resize>),
@@ -86,20 +86,20 @@ impl Operation {
     }
 
     /// Returns the cause, after the counts if autoscaling has decided on them.
-    pub(crate) fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> Advice {
         match self.explanation() {
-            Some(why) if self.fixed_cause().is_none() => why.to_string(),
+            Some(why) if self.fixed_cause().is_none() => why.to_advice(),
             _ => self.cause(),
         }
     }
 
-    pub(crate) fn cause(&self) -> String {
+    pub(crate) fn cause(&self) -> Advice {
         if let Some(cause) = self.fixed_cause() {
-            return cause.to_owned();
+            return cause.into();
         }
         match self.explanation() {
             Some(why) => why.cause,
-            None => "requested by hand".to_owned(),
+            None => "requested by hand".into(),
         }
     }
 

@@ -189,7 +189,7 @@ impl<'a> PlanContext<'a> {
             if !options.force {
                 return Err(refusal);
             }
-            warnings.push(Warning::new(WarningKind::Paused, refusal.to_string()));
+            warnings.push(Warning::new(WarningKind::Paused, &refusal));
         }
 
         if let Some((backoff, _)) = observation.backoff(&spec.timing) {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::cluster::Advice;
+use crate::model::cluster::{Advice, ToAdvice, advise};
 use crate::util::amount::dollars;
 
 /// The effect of an operation, in words.
@@ -49,17 +49,7 @@ pub enum PlanLine {
 impl PlanText {
     /// Returns the lines without the remarks.
     pub fn effect(&self) -> Advice {
-        let mut effect = Advice::default();
-        for (index, line) in self.lines.iter().enumerate() {
-            if index > 0 {
-                effect = effect.then("\n");
-            }
-            effect = match line {
-                PlanLine::Advice(advice) => effect.then(advice.clone()),
-                other => effect.then(other.to_string()),
-            };
-        }
-        effect
+        Advice::join(&self.lines, "\n")
     }
 
     pub fn push(&mut self, line: impl Into<PlanLine>) {
@@ -72,20 +62,30 @@ impl PlanText {
 
     /// Adds a sentence to the remarks, or else to the last line.
     pub fn add_sentence(&mut self, sentence: &str) {
-        if let Some(text) = self.texts_mut().last() {
-            *text = format!("{text} {sentence}");
+        let sentence = format!(" {sentence}");
+        match (&mut self.remarks, self.lines.last_mut()) {
+            (Some(advice), _) | (None, Some(PlanLine::Advice(advice))) => advice.push(sentence),
+            (
+                None,
+                Some(
+                    PlanLine::Plain(text)
+                    | PlanLine::Price(text)
+                    | PlanLine::Time(text)
+                    | PlanLine::Addition { details: text, .. }
+                    | PlanLine::Droplet { course: text, .. },
+                ),
+            ) => *text += &sentence,
+            (None, None) => {}
         }
     }
 
-    /// Returns everything that can contain a sentence, in order.
-    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let texts = self.lines.iter_mut().flat_map(|line| match line {
-            PlanLine::Plain(text) | PlanLine::Price(text) | PlanLine::Time(text) => vec![text],
-            PlanLine::Advice(advice) => Vec::from_iter(advice.as_text_mut()),
-            PlanLine::Addition { details, .. } => vec![details],
-            PlanLine::Droplet { action, course } => vec![action, course],
+    /// Returns the lines and remarks that can contain a command.
+    pub fn advice_mut(&mut self) -> impl Iterator<Item = &mut Advice> {
+        let lines = self.lines.iter_mut().filter_map(|line| match line {
+            PlanLine::Advice(advice) => Some(advice),
+            _ => None,
         });
-        texts.chain(self.remarks.as_mut().and_then(Advice::as_text_mut))
+        lines.chain(&mut self.remarks)
     }
 }
 
@@ -107,17 +107,23 @@ impl From<String> for PlanText {
     }
 }
 
+impl From<Advice> for PlanText {
+    fn from(line: Advice) -> Self {
+        PlanLine::Advice(line).into()
+    }
+}
+
 impl From<String> for PlanLine {
     fn from(line: String) -> Self {
         Self::Plain(line)
     }
 }
 
-impl fmt::Display for PlanText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for PlanText {
+    fn to_advice(&self) -> Advice {
         match &self.remarks {
-            Some(remarks) => write!(f, "{}\n\n{remarks}", self.effect()),
-            None => self.effect().fmt(f),
+            Some(remarks) => advise!("{}\n\n{}", self.effect(), remarks),
+            None => self.effect(),
         }
     }
 }
@@ -136,18 +142,18 @@ impl fmt::Display for Outline {
     }
 }
 
-impl fmt::Display for PlanLine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for PlanLine {
+    fn to_advice(&self) -> Advice {
         match self {
-            Self::Plain(text) => f.write_str(text),
-            Self::Advice(advice) => advice.fmt(f),
+            Self::Plain(text) => text.into(),
+            Self::Advice(advice) => advice.clone(),
             Self::Addition { names, details } => {
                 let clones = if names.len() == 1 { "clone" } else { "clones" };
-                write!(f, "Add {clones} {} {details}", names.join(", "))
+                advise!("Add {clones} {} {details}", names.join(", "))
             }
-            Self::Droplet { action, course } => write!(f, "{action}. It {course}"),
-            Self::Price(text) => write!(f, "Price: {text}"),
-            Self::Time(text) => write!(f, "Time: {text}"),
+            Self::Droplet { action, course } => advise!("{action}. It {course}"),
+            Self::Price(text) => advise!("Price: {text}"),
+            Self::Time(text) => advise!("Time: {text}"),
         }
     }
 }

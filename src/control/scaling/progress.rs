@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Kind;
-use crate::model::cluster::{DropletId, Nonce, Timing};
+use crate::model::cluster::{Advice, DropletId, Message, Nonce, Timing, ToAdvice, advise};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -118,26 +118,34 @@ pub struct PhaseState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase", tag = "outcome", content = "text")]
 pub enum Outcome {
-    Done(String),
+    Done(Message),
     /// The operation was not started, or was undone on purpose.
-    Refused(String),
+    Refused(Message),
     /// The operation failed. The text says what was undone and what remains.
-    Failed(String),
+    Failed(Message),
 }
 
 impl Outcome {
     /// Turns a success into a refusal if a limit has allowed only a part of the request.
-    pub(crate) fn short_of(self, limit: Option<&str>) -> Self {
+    pub(crate) fn short_of(self, limit: Option<&Advice>) -> Self {
         match (self, limit) {
-            (Self::Done(done), Some(limit)) => Self::Refused(format!("{done}; {limit}")),
+            (Self::Done(done), Some(limit)) => Self::Refused(advise!("{}; {}", done, limit).into()),
             (outcome, _) => outcome,
         }
     }
 
-    pub fn text(&self) -> &str {
-        match self {
-            Self::Done(text) | Self::Refused(text) | Self::Failed(text) => text,
-        }
+    pub fn message(&self) -> &Message {
+        let (Self::Done(message) | Self::Refused(message) | Self::Failed(message)) = self;
+        message
+    }
+
+    pub fn message_mut(&mut self) -> &mut Message {
+        let (Self::Done(message) | Self::Refused(message) | Self::Failed(message)) = self;
+        message
+    }
+
+    pub fn text(&self) -> Advice {
+        self.message().to_advice()
     }
 
     /// Returns true if the operation succeeded.

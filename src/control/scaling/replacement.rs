@@ -7,7 +7,7 @@ use super::{Change, Kind, Plan, PlanOptions, PlannedDroplets, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
-    Observation, PROTECT_TAG, Remedy, Role, format_duration,
+    Observation, PROTECT_TAG, Remedy, Role, advise, format_duration,
 };
 use crate::model::policy::{
     LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad, Warning, WarningKind,
@@ -50,8 +50,8 @@ impl From<Refusal> for NotReplaced {
 }
 
 impl NotReplaced {
-    pub fn explain(&self, observation: &Observation) -> String {
-        self.explanation(observation).to_string()
+    pub fn explain(&self, observation: &Observation) -> Advice {
+        self.explanation(observation).in_shell()
     }
 
     pub(crate) fn explanation(&self, observation: &Observation) -> Advice {
@@ -65,8 +65,8 @@ impl NotReplaced {
         if !matches!(no_room, Refusal::AtMaximum { .. }) {
             return text;
         }
-        let raise = format!("dropscale limits --max {} --until 1h", observation.count() + 1);
-        text.then(". To make room, ").run(Remedy::Command(raise))
+        let raise = format!("limits --max {} --until 1h", observation.count() + 1);
+        text.then(". To make room, ").run(Remedy::command(raise))
     }
 }
 
@@ -265,7 +265,7 @@ impl ReplacementPlan {
         plan.add_reservation();
         plan.count_after = second.count_after;
         if let ReplacementOrder::RemoveFirst(no_room) = &self.order {
-            let claim = format!("no clone can be added first: {no_room}");
+            let claim = advise!("no clone can be added first: {}", no_room);
             plan.warnings.0.insert(0, Warning::new(WarningKind::NoRoomFirst, claim));
         }
         plan

@@ -3,24 +3,38 @@
 use super::{OperationState, Outcome, ServerErrors};
 use crate::control::observe::ReadError;
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass};
+use crate::model::cluster::{
+    Advice, DropletId, FailedAttempt, FailedStep, FailureClass, Message, ToAdvice, advise,
+};
 use crate::model::policy::Refusal;
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
-use crate::util::message::Message;
 
 /// Tells the user how to finish an operation that was interrupted.
-pub(super) const HOW_TO_FINISH: &str =
-    "The next scaling operation will finish this. To finish it now, run `dropscale doctor --fix`";
+pub(super) fn how_to_finish() -> Advice {
+    advise!(
+        "The next scaling operation will finish this. To finish it now, run {}",
+        dropscale("doctor --fix")
+    )
+}
 
 /// Tells the user how to put back a droplet that an interrupted operation left out of service.
-pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next \
-                                          scaling operation. To put it back now, run `dropscale \
-                                          doctor --fix`";
+pub(super) fn how_to_put_back() -> Advice {
+    advise!(
+        "The droplet may be out of service until the next scaling operation. To put it back now, \
+         run {}",
+        dropscale("doctor --fix")
+    )
+}
 
 /// Tells the user what is open after an operation that was interrupted while it only waited for a
 /// health result.
-pub(crate) const HOW_TO_CHECK: &str = "The change was made, but it is not known whether the \
-                                       droplet works. To find out, run `dropscale status`";
+pub(crate) fn how_to_check() -> Advice {
+    advise!(
+        "The change was made, but it is not known whether the droplet works. To find out, run {}",
+        dropscale("status")
+    )
+}
 
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
@@ -71,9 +85,9 @@ impl OperationError {
 
     /// A failure because the time of `timing.<setting>` is over.
     pub(super) fn timed_out(class: FailureClass, text: String, setting: &str) -> Self {
-        let advice = format!(
-            "If that only takes longer, raise `timing.{setting}`, and measure it with `dropscale \
-             doctor --rehearse`"
+        let advice = advise!(
+            "If that only takes longer, raise `timing.{setting}`, and measure it with {}",
+            dropscale("doctor --rehearse")
         );
         Self::failed(class, Message::new(text).and(advice))
     }
@@ -91,7 +105,7 @@ impl OperationError {
     }
 
     /// Appends a sentence about what remains. This turns a refusal into a failure.
-    pub fn and(self, rest: &str) -> Self {
+    pub fn and(self, rest: impl Into<Advice>) -> Self {
         let text = self.message().and(rest);
         match self {
             Self::Refused(_) | Self::Outdated(_) => Self::failed(FailureClass::Changed, text),
@@ -125,13 +139,13 @@ impl OperationError {
         }
     }
 
-    pub fn text(&self) -> String {
-        self.message().to_string()
+    pub fn text(&self) -> Advice {
+        self.message().to_advice()
     }
 
     fn message(&self) -> Message {
         match self {
-            Self::Refused(refusal) => refusal.to_string().into(),
+            Self::Refused(refusal) => refusal.into(),
             Self::Outdated(why) => why.to_string().into(),
             Self::Failed { text, .. } => text.clone(),
         }
@@ -190,33 +204,39 @@ impl ResultText {
         Self { texts, is_complete: false }
     }
 
-    fn describe(self, names: &[&str], version: Option<&String>) -> String {
+    fn describe(self, names: &[&Advice], version: Option<&String>) -> Advice {
         let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
         let [singular, plural] = self.texts;
         let predicate = if names.len() > 1 { plural } else { singular };
-        format!("{}{version} {predicate}", names.join(", ")).trim_end().to_owned()
+        let gap = if predicate.is_empty() { "" } else { " " };
+        let names = match names {
+            [only] => only.to_advice(),
+            several => Advice::names(several.iter().map(|name| name.plain())),
+        };
+        advise!("{}{version}{gap}{predicate}", names)
     }
 }
 
 /// Something that was done to a droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Done {
-    name: String,
+    /// The name of the droplet, or a whole sentence.
+    name: Advice,
     what: ResultText,
     /// The droplet's version, in a release.
     version: Option<String>,
     /// Set if there is more to say than for the other droplets.
-    remark: Option<String>,
+    remark: Option<Advice>,
 }
 
 impl Done {
     pub fn new(name: &str, what: ResultText) -> Self {
-        Self { name: name.to_owned(), what, version: None, remark: None }
+        Self { name: name.into(), what, version: None, remark: None }
     }
 
     /// Something that was done to the cluster.
-    pub fn sentence(text: String) -> Self {
-        Self { name: text, what: ResultText::new([""; 2]), version: None, remark: None }
+    pub fn sentence(text: impl Into<Advice>) -> Self {
+        Self { name: text.into(), what: ResultText::new([""; 2]), version: None, remark: None }
     }
 
     pub fn with_version(self, version: &str) -> Self {
@@ -235,19 +255,19 @@ impl Done {
         self.what.is_complete
     }
 
-    pub fn and(self, remark: Option<String>) -> Self {
-        let Some(remark) = remark else { return self };
+    pub fn and(self, remark: Option<impl Into<Advice>>) -> Self {
+        let Some(remark) = remark.map(Into::into) else { return self };
         let remarks = match &self.remark {
-            Some(earlier) => format!("{earlier}; {remark}"),
+            Some(earlier) => advise!("{}; {}", earlier, remark),
             None => remark,
         };
         Self { remark: Some(remarks), ..self }
     }
 
-    pub fn text(&self) -> String {
+    pub fn text(&self) -> Advice {
         let text = self.what.describe(&[&self.name], self.version.as_ref());
         match &self.remark {
-            Some(remark) => format!("{text} ({remark})"),
+            Some(remark) => advise!("{} ({})", text, remark),
             None => text,
         }
     }
@@ -256,11 +276,10 @@ impl Done {
 /// The result of the work on one droplet.
 pub(super) type DropletResult = Result<Done, OperationError>;
 
-/// An operation that has ended, with the details that the public `OperationState` lacks.
+/// An operation that has ended, with the details that only its caller needs.
 pub struct OperationEnd {
     pub state: OperationState,
-    /// The text of its outcome.
-    pub message: Message,
+
     /// Set if the operation has failed because the token is invalid or lacks a permission.
     pub denial: Option<CloudError>,
     pub errors: Vec<OperationError>,
@@ -307,7 +326,7 @@ pub(super) fn find_denial(results: &[DropletResult]) -> Option<CloudError> {
 /// is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
     let results: Vec<&DropletResult> = results.into_iter().collect();
-    let text = describe_results(results.iter().copied()).to_string();
+    let text = describe_results(results.iter().copied());
 
     let errors: Vec<&OperationError> =
         results.iter().filter_map(|result| result.as_ref().err()).collect();
@@ -320,9 +339,7 @@ pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>
     }
 }
 
-pub(super) fn describe_results<'a>(
-    results: impl IntoIterator<Item = &'a DropletResult>,
-) -> Message {
+fn describe_results<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Message {
     let mut summary = Summary::default();
     for result in results {
         match result {
@@ -345,7 +362,7 @@ struct Summary<'a> {
 struct Group<'a> {
     what: ResultText,
     version: Option<&'a String>,
-    names: Vec<&'a str>,
+    names: Vec<&'a Advice>,
 }
 
 impl<'a> Summary<'a> {
@@ -378,11 +395,11 @@ mod tests {
 
     #[test]
     fn what_remains_after_a_failure_is_not_in_the_headline() {
-        let failure = OperationError::failed(FailureClass::Api, "interrupted").and(HOW_TO_FINISH);
+        let failure = OperationError::failed(FailureClass::Api, "interrupted").and(how_to_finish());
         let results = [Ok(Done::sentence("web001 is serving".to_owned())), Err(failure)];
         let message = describe_results(&results);
         assert_eq!(message.headline, "web001 is serving; interrupted");
-        assert_eq!(message.after_headline(), format!(" {HOW_TO_FINISH}."));
+        assert_eq!(message.after_headline(), format!(" {}.", how_to_finish().plain()));
     }
 
     #[test]
@@ -391,22 +408,22 @@ mod tests {
         const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
         let serving = |name| Ok(Done::new(name, SERVING));
         let removed = |name| Ok(Done::new(name, REMOVED));
-        assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".to_owned()));
+        assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".into()));
         let done = [serving("web001"), removed("web003"), serving("web002")];
         assert_eq!(
             summarize(&done),
-            Outcome::Done("web001, web002 are serving; web003 was removed".to_owned())
+            Outcome::Done("web001, web002 are serving; web003 was removed".into())
         );
         let refused = || Err(Refusal::AtMinimum { min: 2 }.into());
         let partly = [removed("web003"), refused()];
         let text = "web003 was removed; the minimum of 2 serving droplets is reached";
-        assert_eq!(summarize(&partly), Outcome::Refused(text.to_owned()));
+        assert_eq!(summarize(&partly), Outcome::Refused(text.into()));
         let failed = || Err(OperationError::failed(FailureClass::Api, "the API failed"));
         let remark = Some("its health is unknown".to_owned());
         let failures =
             [refused(), failed(), failed(), Ok(Done::new("web004", SERVING).and(remark))];
         let text = "the minimum of 2 serving droplets is reached; the API failed; web004 is \
                     serving (its health is unknown)";
-        assert_eq!(summarize(&failures), Outcome::Failed(text.to_owned()));
+        assert_eq!(summarize(&failures), Outcome::Failed(text.into()));
     }
 }

@@ -10,8 +10,8 @@ use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot, watch};
 use super::droplet::leave::KEPT;
 use super::droplet::recheck;
 use super::result::{
-    DropletResult, HOW_TO_CHECK, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError,
-    describe_results, find_denial, summarize,
+    DropletResult, OperationEnd, OperationError, find_denial, how_to_check, how_to_finish,
+    how_to_put_back, summarize,
 };
 use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
@@ -116,7 +116,7 @@ impl Scaler {
         let state = OperationState {
             nonce: nonce.clone(),
             kind: operation.kind(),
-            reason: operation.reason(),
+            reason: operation.reason().plain(),
             started_at: self.cloud.clock().now(),
             clones: vec![CloneProgress::default()],
             outcome: None,
@@ -193,7 +193,7 @@ impl Scaler {
             was_preempted: run.preemption.has_begun(),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),
-            message: describe_results(&results),
+
             denial: find_denial(&results),
             errors: results.into_iter().filter_map(Result::err).collect(),
         }
@@ -216,13 +216,13 @@ fn interrupted(run: &Run) -> OperationError {
         return OperationError::failed(FailureClass::Health, message);
     }
     let advice = if run.operation.kind().is_scaling() {
-        HOW_TO_FINISH
+        how_to_finish()
     } else if run.preemption.has_given_up_lock() {
-        HOW_TO_CHECK
+        how_to_check()
     } else if lock(&run.leftovers).is_empty() {
-        "Run it again"
+        "Run it again".into()
     } else {
-        HOW_TO_PUT_BACK
+        how_to_put_back()
     };
     OperationError::failed(FailureClass::Api, "interrupted").and(advice)
 }

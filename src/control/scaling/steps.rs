@@ -248,7 +248,7 @@ mod tests {
             reason: String::new(),
             started_at: at,
             clones: Vec::new(),
-            outcome: outcome.or(Some(Outcome::Failed(String::new()))),
+            outcome: outcome.or(Some(Outcome::Failed("".into()))),
             ended_at: Some(at),
         };
 
@@ -267,8 +267,8 @@ mod tests {
 
     #[test]
     fn only_a_phase_that_was_completed_has_a_tick() {
-        let done = || Some(Outcome::Done(String::new()));
-        let failed = || Some(Outcome::Failed(String::new()));
+        let done = || Some(Outcome::Done("".into()));
+        let failed = || Some(Outcome::Failed("".into()));
         let (up, reboot) = (Kind::Up, Kind::Reboot);
 
         let booting = "✓ created ! booting ○ joined ○ healthy";

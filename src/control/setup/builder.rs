@@ -9,8 +9,10 @@ use super::proposal::{Proposal, Wanted};
 use crate::control::observe::health;
 use crate::io::cloud::{Cloud, CloudError, NewLoadBalancer};
 use crate::model::cluster::{
-    Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed,
+    Advice, Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, ToAdvice, advise,
+    elapsed,
 };
+use crate::util::advice::dropscale;
 
 /// The shortest and the longest delay between two requests for the state of a new resource.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
@@ -20,34 +22,56 @@ const LONGEST_DELAY: Duration = Duration::from_secs(5);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The reason why a cluster is not complete.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum SetupError {
-    #[error("{}. Run `dropscale init` again to continue", .0.explain())]
-    Cloud(#[from] CloudError),
+    Cloud(CloudError),
     /// DigitalOcean could not finish an action.
-    #[error(
-        "DigitalOcean reported an error while taking the snapshot. Run `dropscale init` again to \
-         retry"
-    )]
     SnapshotFailed,
     /// DigitalOcean could not create the load balancer.
-    #[error(
-        "the load balancer {0:?} has an error. Delete it in the control panel, and run `dropscale \
-         init` again"
-    )]
     BalancerFailed(String),
-    #[error("stopped. {}", Self::HOW_TO_CONTINUE)]
     Stopped,
     /// A droplet could not be powered on again.
-    #[error(
-        "{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on \
+    StillOff {
+        name: String,
+        id: DropletId,
+        error: CloudError,
+    },
+}
+
+impl ToAdvice for SetupError {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::Cloud(error) => {
+                advise!("{}. Run {} again to continue", error.explain(), dropscale("init"))
+            }
+            Self::SnapshotFailed => advise!(
+                "DigitalOcean reported an error while taking the snapshot. Run {} again to retry",
+                dropscale("init")
+            ),
+            Self::BalancerFailed(name) => advise!(
+                "the load balancer {name:?} has an error. Delete it in the control panel, and run \
+                 {} again",
+                dropscale("init")
+            ),
+            Self::Stopped => advise!("stopped. {}", Self::how_to_continue()),
+            Self::StillOff { name, id, error } => advise!(
+                "{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on \
          {id}`"
-    )]
-    StillOff { name: String, id: DropletId, error: CloudError },
+            ),
+        }
+    }
 }
 
 impl SetupError {
-    pub(crate) const HOW_TO_CONTINUE: &str = "Run `dropscale init` again to continue";
+    pub(crate) fn how_to_continue() -> Advice {
+        advise!("Run {} again to continue", dropscale("init"))
+    }
+}
+
+impl From<CloudError> for SetupError {
+    fn from(error: CloudError) -> Self {
+        Self::Cloud(error)
+    }
 }
 
 /// The resources of a complete cluster.

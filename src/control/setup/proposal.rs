@@ -6,9 +6,10 @@ use super::names::{clone_prefix, resource_name, stem, unused};
 use super::snapshot_choice::{ClusterParts, choose_snapshot};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{
-    Droplet, Image, LoadBalancer, Membership, SERVING, check_prefix, is_reserved_tag,
-    ownership_tag, short_list,
+    Advice, Droplet, Image, LoadBalancer, Membership, SERVING, ToAdvice, advise, check_prefix,
+    is_reserved_tag, ownership_tag, short_list,
 };
+use crate::util::advice::dropscale;
 use crate::util::suggest::did_you_mean;
 
 /// The user's explicit choices for a new cluster. Whatever is left out is proposed.
@@ -69,55 +70,73 @@ pub struct Candidate {
 }
 
 /// The reason why no cluster can be proposed.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum ProposalError {
     /// The account has no suitable droplet.
-    #[error(
-        "the account has no droplet to start from. Create one in the control panel, install your \
-         application on it, and run `dropscale init` again"
-    )]
     NoDroplet,
-    #[error(
-        "{0} belongs to an Autoscale Pool, which may destroy it. Choose another droplet with \
-         --droplet, or delete the pool without its droplets first"
-    )]
     InPool(String),
     /// The cluster is in the configuration already.
-    #[error("the cluster {0:?} is already configured")]
     AlreadyConfigured(String),
     /// Several droplets could be the base.
-    #[error(
-        "{} droplets could be the base of the cluster ({}). Choose one with --droplet",
-        .0.len(),
-        short_list(.0, |candidate| candidate.droplet.name.clone())
-    )]
     SeveralDroplets(Vec<Candidate>),
     /// No droplet has the given name.
-    #[error("there is no droplet {name:?}{suggestion}")]
     UnknownDroplet {
         name: String,
         /// The end of the sentence, with a similar name.
         suggestion: String,
     },
     /// Several droplets have the given name.
-    #[error("{count} droplets are named {name:?}. Pass an ID instead")]
     AmbiguousDroplet {
         name: String,
         /// How many droplets have this name.
         count: usize,
     },
     /// A cluster without a load balancer was asked for, but its base droplet gets requests.
-    #[error(
-        "{droplet} is behind the load balancer {balancer:?}. Choose another one with --droplet, \
-         or leave out --no-load-balancer"
-    )]
-    BehindBalancer { balancer: String, droplet: String },
+    BehindBalancer {
+        balancer: String,
+        droplet: String,
+    },
     /// The load balancer cannot reach the base droplet.
-    #[error(
-        "the load balancer {balancer:?} cannot reach {droplet}, which is in another region or \
+    BalancerElsewhere {
+        balancer: String,
+        droplet: String,
+    },
+}
+
+impl ToAdvice for ProposalError {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::NoDroplet => advise!(
+                "the account has no droplet to start from. Create one in the control panel, \
+                 install your application on it, and run {} again",
+                dropscale("init")
+            ),
+            Self::InPool(name) => advise!(
+                "{name} belongs to an Autoscale Pool, which may destroy it. Choose another droplet with \
+         --droplet, or delete the pool without its droplets first"
+            ),
+            Self::AlreadyConfigured(name) => advise!("the cluster {name:?} is already configured"),
+            Self::SeveralDroplets(candidates) => advise!(
+                "{} droplets could be the base of the cluster ({}). Choose one with --droplet",
+                candidates.len(),
+                short_list(candidates, |candidate| candidate.droplet.name.clone())
+            ),
+            Self::UnknownDroplet { name, suggestion } => {
+                advise!("there is no droplet {name:?}{suggestion}")
+            }
+            Self::AmbiguousDroplet { name, count } => {
+                advise!("{count} droplets are named {name:?}. Pass an ID instead")
+            }
+            Self::BehindBalancer { balancer, droplet } => advise!(
+                "{droplet} is behind the load balancer {balancer:?}. Choose another one with --droplet, \
+         or leave out --no-load-balancer"
+            ),
+            Self::BalancerElsewhere { balancer, droplet } => advise!(
+                "the load balancer {balancer:?} cannot reach {droplet}, which is in another region or \
          VPC. Choose another load balancer with --load-balancer"
-    )]
-    BalancerElsewhere { balancer: String, droplet: String },
+            ),
+        }
+    }
 }
 
 pub fn propose(

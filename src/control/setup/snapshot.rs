@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 use super::builder::{Builder, Delays, SetupError, search};
 use crate::io::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, elapsed,
-    format_duration, power_on_tag,
+    Advice, ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, advise,
+    elapsed, format_duration, power_on_tag,
 };
 use crate::model::release::Deployment;
 
@@ -63,25 +63,24 @@ impl<'a> SnapshotRelease<'a> {
     }
 
     /// Says why the snapshot is missing, and what to do.
-    pub fn explain(&self, error: &SetupError) -> String {
+    pub fn explain(&self, error: &SetupError) -> Advice {
         let cause = match error {
             SetupError::Cloud(error) if error.is_transient() => error.to_string(),
             SetupError::Cloud(error) => error.explain(),
             SetupError::Stopped => "stopped".to_owned(),
             _ => {
-                return "DigitalOcean could not take the snapshot. Run the command again"
-                    .to_owned();
+                return "DigitalOcean could not take the snapshot. Run the command again".into();
             }
         };
         if self.is_requested.load(Ordering::Relaxed) {
-            format!("{cause}. {}", self.deployment.advise_waiting())
+            advise!("{cause}. {}", self.deployment.advise_waiting())
         } else {
-            format!("{cause}. No snapshot was taken, and nothing was released")
+            advise!("{cause}. No snapshot was taken, and nothing was released")
         }
     }
 }
 
-impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
+impl<R: Fn(&Advice) + ?Sized> SnapshotTaker<'_, R> {
     /// Takes a snapshot of the droplet as it is now.
     pub async fn take(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         let may_reuse = self.release.is_none();
@@ -138,7 +137,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         }
 
         let wait = WRITE_BACK_TIME.min(spec.timing.metrics_step);
-        (self.report)(&format!(
+        (self.report)(&advise!(
             "Waiting {} for {} to write its latest changes to disk",
             format_duration(wait),
             droplet.name
@@ -200,7 +199,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         droplet: &Droplet,
         action: ActionId,
     ) -> Result<(), SetupError> {
-        (self.report)(&format!("Waiting for another snapshot of {} to finish", droplet.name));
+        (self.report)(&advise!("Waiting for another snapshot of {} to finish", droplet.name));
         match self.wait_for_snapshot(droplet.id, action).await {
             Ok(()) | Err(SetupError::SnapshotFailed) => Ok(()),
             Err(error) => Err(error),
@@ -223,7 +222,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
 
         if error.may_have_succeeded() {
             let find = || self.find_new_action(droplet, known_actions);
-            let action = search(self.cloud, self.report, &error, find).await?;
+            let report = |text: &str| (self.report)(&text.into());
+            let action = search(self.cloud, &report, &error, find).await?;
             return Ok(Some(action));
         }
         self.set_requested(false);
@@ -263,13 +263,13 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         name: Option<&str>,
         earlier: Option<&Image>,
     ) -> Result<Image, SetupError> {
-        let mut text = format!("Taking a snapshot of {}. This takes {SNAPSHOT_TIME}", droplet.name);
+        let mut text = advise!("Taking a snapshot of {}. This takes {SNAPSHOT_TIME}", droplet.name);
         if self.reminds {
             let command = match self.release {
-                Some(release) => format!("`{}` once it exists", release.deployment.command()),
-                None => "the same command again".to_owned(),
+                Some(release) => advise!("{} once it exists", release.deployment.command()),
+                None => "the same command again".into(),
             };
-            text = format!("{text}. If it is interrupted, run {command}");
+            text = advise!("{}. If it is interrupted, run {}", text, command);
         }
         (self.report)(&text);
         self.wait_for_snapshot(droplet.id, action).await?;
@@ -326,7 +326,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
 
             let duration = elapsed(started_at, self.cloud.clock().now());
             if self.reminds && duration >= next_report {
-                (self.report)(&format!(
+                (self.report)(&advise!(
                     "Still taking the snapshot after {}",
                     format_duration(duration)
                 ));
@@ -341,7 +341,7 @@ impl Builder<'_> {
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         let taker = SnapshotTaker {
             cloud: self.cloud,
-            report: self.report,
+            report: &|text: &Advice| (self.report)(&text.plain()),
             release: None,
             reminds: self.reminds,
         };

@@ -11,43 +11,70 @@ use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
-    TagValue, elapsed, format_duration, format_time_left,
+    Advice, ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role,
+    Tag, TagValue, ToAdvice, advise, elapsed, format_duration, format_time_left,
 };
 use crate::model::policy::Refusal;
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 /// Why the tags are not removed, or not all of them.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub enum UndoError {
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
+    Refused(Refusal),
     Unfinished,
-    #[error(
-        "a release is running. Wait for its end, or see `dropscale status` for how to roll it back"
-    )]
     Releasing,
-    #[error(
-        "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop \
+    Scaled { host: String, ago: Duration, tags: Vec<String> },
+    Clones(usize),
+    Changed,
+    Cloud(CloudError),
+    Failed(Advice),
+}
+
+impl From<Refusal> for UndoError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<CloudError> for UndoError {
+    fn from(error: CloudError) -> Self {
+        Self::Cloud(error)
+    }
+}
+
+impl ToAdvice for UndoError {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::Refused(refusal) => refusal.to_advice(),
+            Self::Unfinished => advise!(
+                "an operation is unfinished. Finish it first with {}",
+                dropscale("doctor --fix")
+            ),
+            Self::Releasing => advise!(
+                "a release is running. Wait for its end, or see {} for how to roll it back",
+                dropscale("status")
+            ),
+            Self::Scaled { host, ago, tags } => advise!(
+                "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop \
          dropscale there, and any timer that starts it. If it has stopped already, wait {}, or \
          run `doctl compute tag delete {}`",
-        format_duration(*ago),
-        format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
-        tags.join(" ")
-    )]
-    Scaled { host: String, ago: Duration, tags: Vec<String> },
-    #[error(
-        "the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones",
-        plural(*.0, "clone")
-    )]
-    Clones(usize),
-    #[error("the cluster has changed since its tags were listed. Run the command again")]
-    Changed,
-    #[error(transparent)]
-    Cloud(#[from] CloudError),
-    #[error("{0}. Run the command again to remove the rest")]
-    Failed(String),
+                format_duration(*ago),
+                format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
+                tags.join(" ")
+            ),
+            Self::Clones(count) => advise!(
+                "the cluster has {}. Remove each with {}, or pass --keep-clones",
+                plural(*count, "clone"),
+                dropscale("down")
+            ),
+            Self::Changed => {
+                advise!("the cluster has changed since its tags were listed. Run the command again")
+            }
+            Self::Cloud(error) => advise!("{error}"),
+            Self::Failed(why) => advise!("{}. Run the command again to remove the rest", why),
+        }
+    }
 }
 
 /// Why a tag of the cluster stays.
@@ -178,7 +205,7 @@ impl TagRemoval {
             match cloud.delete_tag(tag).await {
                 Ok(()) => {}
                 Err(error) if error.is_unauthorized() => return Err(error.into()),
-                Err(error) => return Err(UndoError::Failed(error.to_string())),
+                Err(error) => return Err(UndoError::Failed(error.to_string().into())),
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::control_loop::start::ClusterSetup;
 use crate::control::scaling::{
     Change, Deployment, Kind, Operation, Origin, ReplacementPlan, Resize, Selection, Verb,
 };
-use crate::model::cluster::{Droplet, DropletId, Observation, Urgency, short_list};
+use crate::model::cluster::{Advice, Droplet, DropletId, Observation, Urgency, short_list};
 use crate::util::amount::plural;
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::control_loop::state::AppState).
@@ -56,7 +56,7 @@ pub enum Command {
         setup: ClusterSetup,
     },
     /// Reports a problem with a changed configuration.
-    ReportConfiguration { cluster: usize, problem: String },
+    ReportConfiguration { cluster: usize, problem: Advice },
     /// Changes the simulated cloud. The demo takes this out before it reaches the control loop.
     Demo(DemoCommand),
 }

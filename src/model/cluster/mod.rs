@@ -6,6 +6,7 @@
 mod account;
 mod activity;
 mod advice;
+mod arguments;
 mod arrival;
 mod billing;
 mod finishing;
@@ -13,6 +14,7 @@ mod format;
 mod hook;
 mod intake;
 mod member;
+mod message;
 mod metrics;
 mod name;
 mod observation;
@@ -31,6 +33,8 @@ pub use account::group::{Group, GroupId, Manager, Resources};
 pub use account::pool::{Pool, PoolEvent, PoolMember, PoolStatus};
 pub(crate) use account::pool::{quote_reason, quote_untrusted};
 pub(crate) use activity::{Addition, time_to_show_addition};
+pub use advice::{Advice, Setting, ToAdvice};
+pub(crate) use advice::{Draft, LoggedAdvice, advise};
 pub(crate) use arrival::{Arrival, Handover};
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
@@ -42,6 +46,7 @@ pub(crate) use format::{round_estimate, start_sentence};
 pub use hook::{HookCommand, Preparation};
 pub use intake::Intake;
 pub use member::{MassFailure, Member};
+pub use message::Message;
 pub use metrics::load::{Estimate, LiveCpu, LiveLoad, LoadSample};
 pub use metrics::metric::{
     Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit,
@@ -64,7 +69,7 @@ pub use releases::release::{
 };
 pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
-pub(crate) use remedy::{Advice, Instruction, Remedy};
+pub use remedy::{Instruction, Remedy};
 pub(crate) use resources::access::{
     AllowList, FirewallRule, FirewallRules, RuleDirection, TrustedSource,
 };

@@ -1,11 +1,12 @@
 //! Reasons why a cluster is only partly known: names in the configuration that match nothing, tags
 //! of a later version, and failed requests.
 
-use std::fmt;
-
 use serde::{Serialize, Serializer};
 
-use super::{Advice, Metric, Remedy, UNPREPARED_TAG, parse_preparation, short_list};
+use super::{
+    Advice, Metric, Remedy, Setting, ToAdvice, UNPREPARED_TAG, advise, parse_preparation,
+    short_list,
+};
 
 /// Something that is missing from an observation. In JSON it is its text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -167,75 +168,69 @@ impl Problem {
     }
 
     /// Describes what to do. Empty if dropscale tries again.
-    pub fn solution(&self) -> String {
-        self.advice().to_string()
-    }
-
-    pub(crate) fn advice(&self) -> Advice {
-        let words = match self {
+    pub fn advice(&self) -> Advice {
+        match self {
             Self::UnusedTag { .. } => {
-                "correct `tag` in the configuration, or tag the droplets".to_owned()
+                advise!("correct {}, or tag the droplets", Setting::new("tag"))
             }
             Self::NoBaseDroplet { .. } => {
-                "tag it, or name another droplet as `base_droplet` in the configuration".to_owned()
+                advise!("tag it, or name another droplet as {}", Setting::new("base_droplet"))
             }
             Self::NoLoadBalancer { name, .. }
                 if ["false", "none", "no", "off"].contains(&&*name.to_lowercase()) =>
             {
-                "if the cluster has none, write `load_balancer = false` without quotes".to_owned()
+                "if the cluster has none, write `load_balancer = false` without quotes".into()
             }
             Self::NoLoadBalancer { closest: Some(closest), .. } => {
-                format!("set `load_balancer = \"{closest}\"` in the configuration")
+                advise!("set {}", Setting::new("load_balancer").to_text(closest))
             }
             Self::NoLoadBalancer { .. } => {
-                "create it, or correct `load_balancer` in the configuration".to_owned()
+                advise!("create it, or correct {}", Setting::new("load_balancer"))
             }
             Self::SeveralLoadBalancers { .. } => {
-                "set `load_balancer` to an ID from `doctl compute load-balancer list`".to_owned()
+                "set `load_balancer` to an ID from `doctl compute load-balancer list`".into()
             }
             Self::NoSnapshot { closest: Some(closest), .. } => {
-                format!("set `snapshot = \"{closest}\"` in the configuration")
+                advise!("set {}", Setting::new("snapshot").to_text(closest))
             }
-            Self::NoSnapshot { .. } => "create it from the base droplet, or correct `snapshot` in \
-                                        the configuration"
-                .to_owned(),
+            Self::NoSnapshot { .. } => {
+                advise!("create it from the base droplet, or correct {}", Setting::new("snapshot"))
+            }
             Self::SnapshotDeleted { earlier, .. } => {
-                return Advice::new("until you release another one with ")
+                Advice::new("until you release another one with ")
                     .name(Remedy::Release)
-                    .then(format!(", {earlier} is used"));
+                    .then(format!(", {earlier} is used"))
             }
             Self::NotReleased { newest, .. } => {
-                return Advice::new("release it with ")
-                    .name(Remedy::Command(format!("dropscale deploy {newest}")));
+                Advice::new("release it with ").name(Remedy::command(format!("deploy {newest}")))
             }
             Self::SeveralSnapshots { newest, .. } => {
-                format!("delete the others, or set `snapshot = \"{newest}\"` in the configuration")
+                advise!("delete the others, or set {}", Setting::new("snapshot").to_text(newest))
             }
-            Self::NoHttpMetrics { .. } => "use another metric, such as `cpu`".to_owned(),
+            Self::NoHttpMetrics { .. } => "use another metric, such as `cpu`".into(),
             Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
-                format!(
+                advise!(
                     "set it, or run `doctl compute tag delete {tag}` once no machine has it any \
                      more"
                 )
             }
             Self::UnknownTag { tag } if tag == UNPREPARED_TAG => {
-                format!("remove the clone, or prepare it yourself and remove its tag {tag}")
+                advise!("remove the clone, or prepare it yourself and remove its tag {tag}")
             }
             Self::UnknownTag { tag } => {
-                format!(
+                advise!(
                     "upgrade this one, or run `doctl compute tag delete {tag}` if nothing uses \
                      the tag"
                 )
             }
             Self::WithoutLoadBalancer
             | Self::SnapshotsUnread { .. }
-            | Self::MetricsUnread { .. } => String::new(),
+            | Self::MetricsUnread { .. } => Advice::default(),
             Self::OwnMetric { name, .. } => {
-                format!("check its source and `metrics.{name}` in the configuration")
+                advise!("check its source and `metrics.{name}` in the configuration")
             }
-            Self::CheckCannotRun { .. } => "correct it in the configuration".to_owned(),
-        };
-        words.into()
+            Self::CheckCannotRun { .. } => "correct it in the configuration".into(),
+        }
     }
 
     /// Returns true if the configuration names something that does not exist.
@@ -251,18 +246,19 @@ impl Problem {
     }
 }
 
-impl fmt::Display for Problem {
-    /// Writes the problem and its solution.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.solution().as_str() {
-            "" => write!(f, "{}", self.what()),
-            solution => write!(f, "{}: {solution}", self.what()),
+impl ToAdvice for Problem {
+    fn to_advice(&self) -> Advice {
+        let solution = self.advice().in_shell();
+        if solution.is_empty() {
+            self.what().into()
+        } else {
+            advise!("{}: {}", self.what(), solution)
         }
     }
 }
 
 impl Serialize for Problem {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        self.to_advice().serialize(serializer)
     }
 }

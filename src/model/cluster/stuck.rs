@@ -6,9 +6,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Backoff, DropletStatus, FailedStep, FailureRecord, Health, Member, Observation, Role, Stage,
-    Timing, Work, elapsed, short_list,
+    Advice, Backoff, DropletStatus, FailedStep, FailureRecord, Health, Member, Observation, Role,
+    Stage, Timing, Work, advise, elapsed, short_list,
 };
+use crate::util::advice::dropscale;
 
 /// A creation is overdue after this many times the usual duration, within the two limits below.
 const OVERDUE_FACTOR: u32 = 3;
@@ -29,13 +30,13 @@ impl Observation {
         self.unfinished().filter(|member| failure.covers(member.droplet.id)).collect()
     }
 
-    pub(crate) fn describe_set_aside(&self) -> Option<String> {
+    pub(crate) fn describe_set_aside(&self) -> Option<Advice> {
         let stuck = self.set_aside();
         if stuck.is_empty() {
             return None;
         }
         let names = short_list(&stuck, |member| member.droplet.name.clone());
-        Some(format!("an earlier operation is stuck ({names}): `dropscale status` says why"))
+        Some(advise!("an earlier operation is stuck ({names}): {} says why", dropscale("status")))
     }
 
     /// Like [`Self::set_aside`], with the queue workers that have to be reported idle again before

@@ -109,8 +109,9 @@ mod tests {
                 &Certificate { name: "a".to_owned(), expires_at, is_managed, has_failed },
                 now,
             );
-            let found = found
-                .map(|it| format!("{:?}: {}", it.level, it.what.replace("the certificate a ", "")));
+            let found = found.map(|it| {
+                format!("{:?}: {}", it.level, it.what.plain().replace("the certificate a ", ""))
+            });
             assert_eq!(found.unwrap_or_default(), expected);
         }
     }

@@ -9,6 +9,7 @@ use super::{Finding, FindingKind, release};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, elapsed};
 use crate::model::policy::{ErrorLevel, Limits, Policy};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
+use crate::util::advice::ShellCommand;
 
 /// How long after its end a release is the first suspect for server errors.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
@@ -81,7 +82,7 @@ fn watched_finding(kind: FindingKind, member: &Member) -> Finding {
         FindingKind::NoMetrics { silent_for: None } => Some(droplet.install_agent_command()),
         _ => None,
     };
-    Finding { command, ..Finding::without_removal(kind, droplet) }
+    Finding { command: command.map(ShellCommand::Other), ..Finding::without_removal(kind, droplet) }
 }
 
 fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind> {
@@ -191,7 +192,8 @@ fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<
         return None;
     }
 
-    let command = Some(format!("doctl compute droplet tag ID --tag-name {}", spec.tag));
+    let command =
+        Some(ShellCommand::Other(format!("doctl compute droplet tag ID --tag-name {}", spec.tag)));
     Some(Finding {
         command,
         ..Finding::for_cluster(FindingKind::DropletsOutsideCluster { droplets })
@@ -243,7 +245,7 @@ pub(crate) fn firewall_gaps(
              {tag}"
         );
         let kind = FindingKind::FirewallGap { name: firewall.name.clone(), protects_serving };
-        Finding { command: Some(command), ..Finding::for_cluster(kind) }
+        Finding { command: Some(ShellCommand::Other(command)), ..Finding::for_cluster(kind) }
     })
 }
 
@@ -315,7 +317,7 @@ mod tests {
     fn texts(observation: &Observation) -> Vec<String> {
         findings(observation, &spec(), &policy())
             .into_iter()
-            .map(|finding| finding.text())
+            .map(|finding| finding.text().plain())
             .collect()
     }
 
@@ -473,7 +475,10 @@ mod tests {
             observation.load_balancer = Some(LoadBalancer::example(membership.clone()));
             observation.members = vec![Member::new(droplet(&tags), role, false)];
             let found = findings(&observation, &spec(), &policy()).remove(0);
-            assert!(found.text().starts_with(what) && found.text().contains(command), "{found:?}");
+            assert!(
+                found.text().plain().starts_with(what) && found.text().plain().contains(command),
+                "{found:?}"
+            );
             assert_eq!((found.level(), found.monthly()), (level, Some(12.0)));
         }
     }
@@ -519,7 +524,7 @@ mod tests {
             let mut observation = Observation::empty(at(0));
             observation.members = vec![Member::new(droplet(&[tag]), Role::Clone, false)];
             let found = findings(&observation, &spec(), &policy());
-            assert!(found.len() == 1 && found[0].text().contains(text), "{found:?}");
+            assert!(found.len() == 1 && found[0].text().plain().contains(text), "{found:?}");
             assert_eq!(found[0].monthly(), Some(12.0));
             observation.locks = vec![Lock::new(at(-5), Nonce::new(1))];
             assert_eq!(texts(&observation), [""; 0]);

@@ -9,7 +9,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Policy;
 use crate::model::release::{WaitingBase, deploy_command};
-use crate::util::advice;
+use crate::util::advice::{self, ShellCommand};
 
 pub(super) fn check_droplet(
     member: &Member,
@@ -131,14 +131,14 @@ fn check_drain(member: &Member, observation: &Observation, spec: &ClusterSpec) -
         _ => format!("doctl compute droplet-action power-off {id}"),
     };
     Some(Finding {
-        command: Some(command),
+        command: Some(ShellCommand::Other(command)),
         ..Finding::without_removal(FindingKind::NotDrained(why), droplet)
     })
 }
 
 /// Returns the command that solves a droplet's problem. Droplets that dropscale does not manage
 /// need `doctl`.
-fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Option<String> {
+fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Option<ShellCommand> {
     if kind.is_out_of_service() && observation.may_run_rejected(member) {
         return None;
     }
@@ -146,24 +146,22 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
     let droplet = &member.droplet;
     let id = droplet.id;
     let is_guest = member.role == Role::Guest;
-    let dropscale = |command: &str| observation.command_for(command, droplet);
-    let run = |line: &str| {
-        advice::command(["run", "--on", &observation.argument_for(droplet), "--", line])
-    };
+    let own = |command: &str| observation.command_for(command, droplet);
+    let run = |line: &str| advice::run_on(&observation.argument_for(droplet), line);
 
     Some(match kind {
-        FindingKind::Off if is_guest => power_on_command(id),
-        FindingKind::Off => dropscale("power-on"),
+        FindingKind::Off if is_guest => ShellCommand::Other(power_on_command(id)),
+        FindingKind::Off => own("power-on"),
         FindingKind::Detached if is_guest => {
             let balancer = observation.load_balancer.as_ref()?;
-            attach_command(balancer, id)
+            ShellCommand::Other(attach_command(balancer, id))
         }
         FindingKind::Untagged { tag } if observation.load_balancer.is_none() => {
-            format!("doctl compute droplet tag {id} --tag-name {tag}")
+            ShellCommand::Other(format!("doctl compute droplet tag {id} --tag-name {tag}"))
         }
         FindingKind::BaseNotReplaced if observation.load_balancer.is_none() => return None,
         FindingKind::Detached | FindingKind::TakenOut | FindingKind::Untagged { .. } => {
-            dropscale("attach")
+            own("attach")
         }
         FindingKind::Outdated => {
             let release = observation.release.as_ref()?;
@@ -171,16 +169,16 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         }
         FindingKind::BaseNotReplaced => {
             let release = observation.release.as_ref()?;
-            deploy_command(release.in_use.image, observation) + " --retire-base"
+            deploy_command(release.in_use.image, observation).and("--retire-base")
         }
         FindingKind::Unhealthy => observation.health_check_command(droplet)?,
         FindingKind::NoMetrics { silent_for: Some(_) } => run("sudo systemctl restart do-agent"),
         FindingKind::NoMetrics { silent_for: None } => run(Droplet::INSTALL_AGENT),
         FindingKind::ForeignOperationTag { tag } => {
-            format!("doctl compute droplet untag {id} --tag-name {tag}")
+            ShellCommand::Other(format!("doctl compute droplet untag {id} --tag-name {tag}"))
         }
-        FindingKind::DiskFull { .. } => dropscale("ssh"),
-        FindingKind::Guest => dropscale("adopt"),
+        FindingKind::DiskFull { .. } => own("ssh"),
+        FindingKind::Guest => own("adopt"),
         _ => return None,
     })
 }

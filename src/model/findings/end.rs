@@ -5,7 +5,7 @@ use super::{
     Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, group_findings, release,
 };
 use crate::model::cluster::{
-    ClusterSpec, Health, Member, Metric, Observation, Remedy, elapsed, short_list,
+    Advice, ClusterSpec, Health, Member, Metric, Observation, Remedy, advise, elapsed, short_list,
 };
 use crate::model::policy::{ErrorLevel, Policy};
 use crate::util::amount::dollars;
@@ -74,12 +74,12 @@ fn is_healthy(member: &Member) -> bool {
 
 impl FindingGroup<'_> {
     /// Says what is true now that the problem has ended.
-    pub(crate) fn describe_end(&self, were_errors_unanswered: bool) -> String {
+    pub(crate) fn describe_end(&self, were_errors_unanswered: bool) -> Advice {
         let who = self.who();
         let is = self.number("is", "are");
         let has = self.number("has", "have");
 
-        match &self.first().kind {
+        let words = match &self.first().kind {
             FindingKind::Unhealthy | FindingKind::FailsCheck => format!("{who} {is} healthy again"),
             FindingKind::Off => format!("{who} {is} on again"),
             FindingKind::NeverActive => format!("{who} {is} active now"),
@@ -111,8 +111,9 @@ impl FindingGroup<'_> {
             FindingKind::Release(ReleaseFinding::BaseServesRejected { base, version, .. }) => {
                 format!("{base} no longer serves {version}")
             }
-            _ => format!("{RESOLVED}: {}", self.what()),
-        }
+            _ => return advise!("{RESOLVED}: {}", self.what()),
+        };
+        words.into()
     }
 }
 
@@ -122,7 +123,7 @@ pub(crate) fn describe_droplets_now(
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
-) -> Vec<String> {
+) -> Vec<Advice> {
     findings.sort_unstable_by_key(|finding| finding.droplet);
     findings.dedup_by_key(|finding| finding.droplet);
 
@@ -142,16 +143,16 @@ pub(crate) fn describe_droplets_now(
         }
     }
 
-    let mut facts: Vec<String> =
+    let mut facts: Vec<Advice> =
         group_findings(well).iter().map(|group| group.describe_end(false)).collect();
     if !others.is_empty() {
-        facts.push(short_list(&others, String::clone));
+        facts.push(short_list(&others, String::clone).into());
     }
     facts
 }
 
 /// Names each clone that `detach` has taken out, because nothing else would ever remove it.
-pub(crate) fn remind_of_clones(findings: &[Finding]) -> Vec<String> {
+pub(crate) fn remind_of_clones(findings: &[Finding]) -> Vec<Advice> {
     let mut reminders = Vec::new();
     for finding in findings {
         let Some(id) = finding.droplet else { continue };
@@ -159,10 +160,10 @@ pub(crate) fn remind_of_clones(findings: &[Finding]) -> Vec<String> {
             continue;
         }
         let price = finding.price.map(|it| format!(" ({}/mo)", dollars(it))).unwrap_or_default();
-        let deletion = Remedy::Replace(id);
+        let deletion = Remedy::Replace(id).in_shell();
         let name = &finding.name;
         reminders
-            .push(format!("{name} is still out and billed{price}: delete it with `{deletion}`"));
+            .push(advise!("{name} is still out and billed{price}: delete it with {}", deletion));
     }
     reminders
 }

@@ -4,6 +4,7 @@
 use super::CauseKind;
 use super::text::after_release;
 use super::{Finding, FindingGroup, FindingKind, Level, LikelyCause, Notice, NoticeKind};
+use crate::model::cluster::{Advice, advise};
 
 /// What is known about the findings beyond their own fields.
 #[derive(Debug, Clone, Default)]
@@ -39,7 +40,7 @@ impl Insight {
                 self.describe_errors(group, *percent, released.as_deref())
             }
             FindingKind::MassFailure(failure) => {
-                self.describe_checks(group, failure.describe_count())
+                self.describe_checks(group, failure.describe_count().into())
             }
             FindingKind::Unhealthy => self.describe_checks(group, group.what()),
             _ => group.plain_notice(),
@@ -53,7 +54,7 @@ impl Insight {
         released: Option<&str>,
     ) -> Notice {
         let what = if self.are_errors_unanswered {
-            format!(
+            advise!(
                 "{percent:.1}% of all requests are unanswered or fail{}",
                 after_release(released)
             )
@@ -78,7 +79,7 @@ impl Insight {
             .with_solution(group.full_solution())
     }
 
-    fn describe_checks(&self, group: &FindingGroup<'_>, what: String) -> Notice {
+    fn describe_checks(&self, group: &FindingGroup<'_>, what: Advice) -> Notice {
         let Some(cause) = self.cause.as_ref().filter(|cause| cause.explains_checks) else {
             return group.plain_notice();
         };
@@ -91,7 +92,7 @@ impl Insight {
 }
 
 impl FindingGroup<'_> {
-    fn notice(&self, kind: NoticeKind, what: String) -> Notice {
+    fn notice(&self, kind: NoticeKind, what: Advice) -> Notice {
         Notice {
             droplet: self.only_droplet(),
             findings: self.findings().iter().copied().cloned().collect(),

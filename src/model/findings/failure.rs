@@ -3,10 +3,11 @@
 
 use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    DropletId, FailedStep, FailureRecord, Member, Observation, Reply, Timing, Work,
+    Advice, DropletId, FailedStep, FailureRecord, Member, Observation, Reply, Timing, Work, advise,
     format_duration, short_list,
 };
 use crate::model::policy::{Decision, ScalingAction};
+use crate::util::advice::dropscale;
 
 pub(crate) const STATUS_PAGE: &str = "https://status.digitalocean.com";
 
@@ -160,7 +161,7 @@ fn describe_consequence(work: Work) -> &'static str {
     }
 }
 
-fn advise(record: &FailureRecord) -> String {
+fn advise(record: &FailureRecord) -> Advice {
     let remedy = match &record.attempt.reply {
         Some(Reply::MissingScope(_)) => {
             "create a token with the scopes that docs/setup.md lists".to_owned()
@@ -173,8 +174,11 @@ fn advise(record: &FailureRecord) -> String {
     };
     match record.work {
         Work::Recovery => {
-            format!("{remedy}. Then run `dropscale doctor --fix`, or let autoscaling try again")
+            advise!(
+                "{remedy}. Then run {}, or let autoscaling try again",
+                dropscale("doctor --fix")
+            )
         }
-        Work::Addition | Work::Removal | Work::Release | Work::Upkeep => remedy,
+        Work::Addition | Work::Removal | Work::Release | Work::Upkeep => remedy.into(),
     }
 }

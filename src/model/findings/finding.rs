@@ -6,6 +6,7 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{FindingGroup, FindingKind, ReleaseFinding};
 use crate::model::cluster::{Advice, Droplet, DropletId, Problem};
+use crate::util::advice::ShellCommand;
 
 /// The importance of a message.
 #[derive(
@@ -34,7 +35,7 @@ pub struct Finding {
     /// The droplet's price per month, if known.
     pub price: Option<f64>,
     /// The command that solves the problem, if there is one.
-    pub command: Option<String>,
+    pub command: Option<ShellCommand>,
     /// Whether removing the droplet is offered as another solution.
     pub is_removable: bool,
 }
@@ -148,11 +149,11 @@ impl Finding {
     }
 
     /// Describes the problem and the solution.
-    pub fn text(&self) -> String {
-        self.message().to_string()
+    pub fn text(&self) -> Advice {
+        self.message().in_shell()
     }
 
-    pub(crate) fn what(&self) -> String {
+    pub(crate) fn what(&self) -> Advice {
         FindingGroup(vec![self]).what()
     }
 

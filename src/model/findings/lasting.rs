@@ -3,21 +3,24 @@
 //! could remove a good one. So these texts point to `status`, which names the current command.
 
 use super::{Finding, FindingGroup, FindingKind, Notice, NoticeKind, ReleaseFinding};
-use crate::model::cluster::Problem;
+use crate::model::cluster::{Advice, Problem, advise};
+use crate::util::advice::dropscale;
 
-const SEE_STATUS: &str = "run `dropscale status` to see what to do";
+fn see_status(what: &Advice) -> Advice {
+    advise!("{}: run {} to see what to do", what, dropscale("status"))
+}
 
 impl FindingGroup<'_> {
     /// Like [`Self::text`], with advice that stays harmless.
-    pub(crate) fn lasting_text(&self) -> String {
+    pub(crate) fn lasting_text(&self) -> Advice {
         let finding = self.first();
         if let FindingKind::Release(ReleaseFinding::Blocked(blockage)) = &finding.kind
             && blockage.command.is_some()
         {
-            return format!("{}: {}", self.what(), blockage.lasting_way_out());
+            return advise!("{}: {}", self.what(), blockage.lasting_way_out());
         }
         if finding.has_expiring_advice() {
-            return format!("{}: {SEE_STATUS}", self.what());
+            return see_status(&self.what());
         }
         self.text()
     }
@@ -25,7 +28,7 @@ impl FindingGroup<'_> {
 
 impl Finding {
     /// Like [`Self::text`], with advice that stays harmless.
-    pub(crate) fn lasting_text(&self) -> String {
+    pub(crate) fn lasting_text(&self) -> Advice {
         FindingGroup(vec![self]).lasting_text()
     }
 
@@ -50,14 +53,14 @@ impl Finding {
 
 impl Notice {
     /// Like [`Self::text`], with advice that stays harmless.
-    pub fn lasting_text(&self) -> String {
+    pub fn lasting_text(&self) -> Advice {
         if let Some(group) = self.group() {
             return group.lasting_text();
         }
         let names_rollback = self.kind == NoticeKind::Unanswered
             && self.findings.iter().any(Finding::has_expiring_advice);
         if self.kind == NoticeKind::UntriedSnapshot || names_rollback {
-            return format!("{}: {SEE_STATUS}", self.what);
+            return see_status(&self.what);
         }
         self.text()
     }
@@ -70,7 +73,7 @@ mod tests {
     #[test]
     fn only_the_current_text_names_a_command_that_could_do_harm_later() {
         let version = || "v2".to_owned();
-        let command = || "dropscale deploy v2".to_owned();
+        let command = || dropscale("deploy v2");
         let base = "base".to_owned();
         let of_releases = [
             ReleaseFinding::NotServed { version: version(), command: command() },
@@ -79,7 +82,7 @@ mod tests {
                 command: command(),
                 configured: None,
             },
-            ReleaseFinding::ClonesFail { version: version(), command: "dropscale deploy" },
+            ReleaseFinding::ClonesFail { version: version(), can_roll_back: false },
             ReleaseFinding::BaseServesRejected {
                 base,
                 version: version(),
@@ -91,10 +94,10 @@ mod tests {
         let kinds = of_releases.map(FindingKind::Release);
         for kind in kinds.into_iter().chain([errors, FindingKind::Outdated]) {
             let finding = Finding::for_cluster(kind);
-            assert!(finding.text().contains("`dropscale "), "{finding:?}");
-            let lasting = finding.lasting_text();
+            assert!(finding.text().plain().contains("`dropscale "), "{finding:?}");
+            let lasting = finding.lasting_text().plain();
             let commands: Vec<&str> = lasting.split('`').skip(1).step_by(2).collect();
-            assert_eq!(commands, ["dropscale status"], "{lasting}");
+            assert_eq!(commands, ["dropscale status"], "{lasting:?}");
         }
     }
 }

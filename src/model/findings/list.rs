@@ -11,6 +11,7 @@ use super::text::after_release;
 use super::{
     Finding, FindingKind, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings,
 };
+use crate::model::cluster::{Advice, advise};
 use crate::model::policy::evidence::diagnosis::Basis;
 use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 
@@ -103,14 +104,14 @@ impl ProblemList {
     pub fn without_error_share(mut self) -> Self {
         for problem in &mut self.problems {
             if let Some(FindingKind::ServerErrors { released, .. }) = problem.finding_kind() {
-                problem.what = format!("Requests fail{}", after_release(released.as_deref()));
+                problem.what = advise!("Requests fail{}", after_release(released.as_deref()));
                 // Without a cause, the consequence would only say again that requests fail.
                 if problem.kind != NoticeKind::Explained {
                     problem.kind = NoticeKind::Explained;
                     problem.consequence.clear();
                 }
             } else if let Some(sequel) = &problem.sequel {
-                "Requests fail".clone_into(&mut problem.what);
+                problem.what = "Requests fail".into();
                 problem.consequence.clone_from(sequel);
             }
         }
@@ -154,7 +155,7 @@ impl ProblemList {
     }
 
     /// Returns the documents of `status`. `complete` adds flags to the commands in a text.
-    pub fn to_json(&self, complete: impl Fn(&str) -> String) -> Vec<Value> {
+    pub fn to_json(&self, complete: impl Fn(&Advice) -> String) -> Vec<Value> {
         let mut documents = Vec::new();
         for problem in self.iter() {
             for finding in &problem.findings {

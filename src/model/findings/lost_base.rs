@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::Finding;
 use crate::model::cluster::{
-    Absence, ClusterSpec, Membership, Observation, Remedy, Stage, TakeOut, elapsed,
+    Absence, Advice, ClusterSpec, Membership, Observation, Remedy, Stage, TakeOut, advise, elapsed,
 };
 use crate::model::release::WaitingBase;
 
@@ -81,17 +81,20 @@ pub(crate) fn describe_lost_base(
     finding: &Finding,
     observation: &Observation,
     spec: &ClusterSpec,
-) -> String {
+) -> Advice {
     let mut sentences = Vec::new();
     if observation.serving().next().is_none() {
-        sentences.push("No droplet is serving".to_owned());
+        sentences.push("No droplet is serving".into());
     }
     sentences.push(finding.lasting_text());
     if let Some(id) = finding.droplet
         && !observation.leaves_by_tag(spec)
     {
-        sentences.push(format!("If it should stay out, `{}` ends this alert", Remedy::Detach(id)));
+        sentences.push(advise!(
+            "If it should stay out, {} ends this alert",
+            Remedy::Detach(id).in_shell()
+        ));
     }
-    sentences.push(TERRAFORM.to_owned());
-    sentences.join(". ")
+    sentences.push(TERRAFORM.into());
+    Advice::join(sentences, ". ")
 }

@@ -1,7 +1,7 @@
 //! The wording of a problem, in the one form that every output reads.
 
 use super::{CauseKind, Finding, FindingGroup, FindingKind, Level, Rank};
-use crate::model::cluster::{Advice, DropletId, Work};
+use crate::model::cluster::{Advice, DropletId, Work, advise};
 use crate::model::policy::LoadSource;
 
 /// Where the words of a notice come from. A new fact needs no variant here, but a [`FindingKind`].
@@ -55,7 +55,7 @@ pub(crate) struct Notice {
     pub droplet: Option<DropletId>,
     /// The findings behind the notice, one for each droplet. Empty if it has another source.
     pub findings: Vec<Finding>,
-    pub what: String,
+    pub what: Advice,
     /// `what` without its evidence, if that is too long for a row.
     pub brief: Option<String>,
     pub consequence: String,
@@ -67,7 +67,7 @@ pub(crate) struct Notice {
 }
 
 impl Notice {
-    pub fn new(kind: NoticeKind, level: Level, what: impl Into<String>) -> Self {
+    pub fn new(kind: NoticeKind, level: Level, what: impl Into<Advice>) -> Self {
         Self {
             kind,
             level,
@@ -131,12 +131,12 @@ impl Notice {
     }
 
     /// Says what is wrong in as few words as are still true.
-    pub fn brief(&self) -> String {
+    pub fn brief(&self) -> Advice {
         if let Some(brief) = &self.brief {
-            return brief.clone();
+            return brief.into();
         }
         let count = self.findings.len();
-        match self.finding_kind() {
+        let words = match self.finding_kind() {
             Some(FindingKind::MassFailure(failure)) => failure.describe_count(),
             Some(FindingKind::Unhealthy) if count > 1 => {
                 format!("{count} droplets fail the health check")
@@ -154,13 +154,14 @@ impl Notice {
             Some(FindingKind::Detached | FindingKind::DetachedTogether) if count > 1 => {
                 format!("{count} droplets are not behind the load balancer")
             }
-            _ => self.what.clone(),
-        }
+            _ => return self.what.clone(),
+        };
+        words.into()
     }
 
     /// Describes the problem and the solution in one line.
-    pub fn text(&self) -> String {
-        self.message().to_string()
+    pub fn text(&self) -> Advice {
+        self.message().in_shell()
     }
 
     /// Like [`Self::text`], with the remedies as values.
@@ -168,7 +169,7 @@ impl Notice {
         if let Some(group) = self.group() {
             return group.message();
         }
-        let what = Advice::new(&self.what);
+        let what = self.what.clone();
         if self.is_cause() && self.solution.is_empty() {
             return what;
         }
@@ -179,9 +180,9 @@ impl Notice {
     }
 
     /// Like [`Self::text`], for a list of events, which outlasts any advice.
-    pub fn text_without_advice(&self) -> String {
+    pub fn text_without_advice(&self) -> Advice {
         if self.affects_scaling() {
-            return format!("{}. {}", self.what, self.consequence);
+            return advise!("{}. {}", self.what, self.consequence);
         }
         self.what.clone()
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    Advice, Backoff, ClusterSpec, FailureClass, Observation, Remedy, Role, elapsed,
+    Advice, Backoff, ClusterSpec, FailureClass, Observation, Remedy, Role, advise, elapsed,
     format_time_left,
 };
 use crate::model::policy::{Limits, Policy};
@@ -12,22 +12,21 @@ use crate::model::release::{
     Blockage, Deployment, NextStep, Rollout, command_to_retire_base, deploy_command,
     lasting_command_to_retire_base, lasting_rollback_command, next_step,
 };
+use crate::util::advice::{ShellCommand, dropscale};
 
 /// How many clones in a row must fail the health check before their version is suspected.
 const SUSPICIOUS_FAILURES: u32 = 3;
-
-const UNDO: &str = "dropscale deploy --undo";
 
 /// A problem with a release, or with state that the base droplet has lost.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(missing_docs, reason = "`what` says what each variant means")]
 pub enum ReleaseFinding {
     Blocked(Blockage),
-    BaseServesRejected { base: String, version: String, command: Option<String> },
-    NotServed { version: String, command: String },
-    ClonesFail { version: String, command: &'static str },
+    BaseServesRejected { base: String, version: String, command: Option<ShellCommand> },
+    NotServed { version: String, command: ShellCommand },
+    ClonesFail { version: String, can_roll_back: bool },
     TagsLost,
-    VersionLost { version: String, command: String, configured: Option<String> },
+    VersionLost { version: String, command: ShellCommand, configured: Option<ShellCommand> },
     PauseLost { remaining: Duration },
     LimitsLost { limits: Limits },
 }
@@ -69,13 +68,13 @@ pub(super) fn check(
 }
 
 /// Returns a command that solves the problem, and is harmless at any later time.
-fn lasting_command(problem: &ReleaseFinding, observation: &Observation) -> Option<String> {
+fn lasting_command(problem: &ReleaseFinding, observation: &Observation) -> Option<ShellCommand> {
     match problem {
         ReleaseFinding::ClonesFail { .. } if can_roll_back(observation) => {
             lasting_rollback_command(observation)
         }
         ReleaseFinding::BaseServesRejected { command: Some(_), .. } => {
-            Some(lasting_command_to_retire_base(observation)? + " --retire-base")
+            Some(lasting_command_to_retire_base(observation)?.and("--retire-base"))
         }
         _ => None,
     }
@@ -124,8 +123,8 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
         return None;
     }
 
-    let command = if can_roll_back(observation) { UNDO } else { "dropscale deploy" };
-    Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
+    let version = observation.version_name(&release.in_use);
+    Some(ReleaseFinding::ClonesFail { version, can_roll_back: can_roll_back(observation) })
 }
 
 /// Returns true if a rollback would lead to another snapshot, which exists and was not rejected.
@@ -179,8 +178,10 @@ fn check_lost(observation: &Observation) -> Vec<ReleaseFinding> {
 fn check_lost_version(observation: &Observation) -> Option<ReleaseFinding> {
     let version = observation.lost.version.as_ref()?;
     let command = match observation.image(version.image) {
-        Some(image) => format!("{} --size {}", deploy_command(image.id, observation), version.size),
-        None => "dropscale deploy".to_owned(),
+        Some(image) => {
+            deploy_command(image.id, observation).and(format!("--size {}", version.size))
+        }
+        None => dropscale("deploy"),
     };
     let configured =
         observation.snapshot.as_ref().map(|image| deploy_command(image.id, observation));
@@ -203,30 +204,30 @@ impl ReleaseFinding {
         }
     }
 
-    pub(super) fn what(&self) -> String {
+    pub(super) fn what(&self) -> Advice {
         match self {
-            Self::Blocked(blockage) => format!("the release is blocked ({})", blockage.refusal),
+            Self::Blocked(blockage) => advise!("the release is blocked ({})", blockage.refusal),
             Self::BaseServesRejected { base, version, .. } => {
-                format!("{base} still serves {version}, which was rolled back")
+                advise!("{base} still serves {version}, which was rolled back")
             }
             Self::NotServed { version, .. } => {
-                format!("no droplet serves {version}, the version in use")
+                advise!("no droplet serves {version}, the version in use")
             }
             Self::ClonesFail { version, .. } => {
-                format!("new clones of {version} keep failing the health check")
+                advise!("new clones of {version} keep failing the health check")
             }
-            Self::TagsLost => "the base droplet has lost the tags of the release".to_owned(),
+            Self::TagsLost => "the base droplet has lost the tags of the release".into(),
             Self::VersionLost { version, .. } => {
-                format!("the base droplet has lost the release of {version}, and no clone runs it")
+                advise!("the base droplet has lost the release of {version}, and no clone runs it")
             }
             Self::PauseLost { remaining } => {
-                format!(
+                advise!(
                     "the base droplet has lost a pause of another {}",
                     format_time_left(*remaining)
                 )
             }
             Self::LimitsLost { limits } => {
-                format!("the base droplet has lost temporary limits ({limits})")
+                advise!("the base droplet has lost temporary limits ({limits})")
             }
         }
     }
@@ -244,27 +245,29 @@ impl ReleaseFinding {
     }
 
     /// Says what to do. `lasting` is the command of its [`Finding`].
-    pub(super) fn solution(&self, lasting: Option<&str>) -> Advice {
-        let with = |words: &str, command: &str| Advice::new(words).name(Remedy::command(command));
+    pub(super) fn solution(&self, lasting: Option<&ShellCommand>) -> Advice {
+        let with = |words: &str, command: &ShellCommand| {
+            Advice::new(words).name(Remedy::Command(command.clone()))
+        };
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
             Self::BaseServesRejected { command: None, .. } => {
                 Advice::new("correct it and ").run(Remedy::Release)
             }
             Self::BaseServesRejected { command: Some(command), .. } => {
-                with("let a clone take its place with ", &format!("{command} --retire-base"))
+                with("let a clone take its place with ", &command.and("--retire-base"))
             }
             Self::NotServed { command, .. } => with("add a clone with ", command),
-            Self::ClonesFail { command, .. } => {
-                let remedy = match (lasting, *command) {
+            Self::ClonesFail { can_roll_back, .. } => {
+                let remedy = match (lasting, can_roll_back) {
                     (Some(_), _) => Remedy::rollback(lasting),
-                    (None, UNDO) => Remedy::RollBack { line: UNDO.to_owned() },
-                    (None, _) => Remedy::Release,
+                    (None, true) => Remedy::RollBack { line: dropscale("deploy --undo") },
+                    (None, false) => Remedy::Release,
                 };
                 Advice::new("if the snapshot is the cause, replace it with ").name(remedy)
             }
             Self::TagsLost => {
-                with("the next operation puts them back, and so does ", "dropscale doctor --fix")
+                with("the next operation puts them back, and so does ", &dropscale("doctor --fix"))
             }
             Self::VersionLost { command, configured, .. } => {
                 let release = with("release it again with ", command);
@@ -276,13 +279,13 @@ impl ReleaseFinding {
                 }
             }
             Self::PauseLost { remaining } => {
-                let pause = format!("dropscale pause {}m", remaining.as_secs().div_ceil(60));
+                let pause = format!("pause {}m", remaining.as_secs().div_ceil(60));
                 Advice::default()
-                    .run(Remedy::Command(pause))
-                    .then(with(", or forget it with ", "dropscale resume"))
+                    .run(Remedy::command(pause))
+                    .then(with(", or forget it with ", &dropscale("resume")))
             }
             Self::LimitsLost { .. } => {
-                with("set them again, or forget them with ", "dropscale limits --end")
+                with("set them again, or forget them with ", &dropscale("limits --end"))
             }
         }
     }

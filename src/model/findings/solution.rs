@@ -1,8 +1,8 @@
 //! What to do about each kind of finding.
 
 use super::{Finding, FindingGroup, FindingKind};
-use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, StuckDrain};
-use crate::util::advice;
+use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, Setting, StuckDrain, advise};
+use crate::util::advice::{self, dropscale};
 
 impl Finding {
     /// Returns the finding's command as a `Remedy`. The public `Finding` only stores its text.
@@ -22,8 +22,8 @@ impl Finding {
 
 impl FindingGroup<'_> {
     /// Describes what to do, with all commands. Empty if there is nothing to do.
-    pub fn solution(&self) -> String {
-        self.full_solution().to_string()
+    pub fn solution(&self) -> Advice {
+        self.full_solution().in_shell()
     }
 
     pub(super) fn full_solution(&self) -> Advice {
@@ -32,28 +32,28 @@ impl FindingGroup<'_> {
         match (&finding.kind, &finding.command) {
             (FindingKind::NoMetrics { .. }, _) => self.with_command(solution),
             (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(_)) => solution
-                .then(format!(". {}. {}", self.describe_check(), LoadBalancer::FIREWALL_ADVICE)),
+                .then(advise!(". {}. {}", self.describe_check(), LoadBalancer::FIREWALL_ADVICE)),
             _ => solution,
         }
     }
 
     /// Says how to repeat the load balancer's health check by hand.
-    pub(super) fn describe_check(&self) -> String {
+    pub(super) fn describe_check(&self) -> Advice {
         match &self.first().command {
-            Some(check) => format!("`{check}` must succeed, for HTTP with a 2xx status"),
-            None => String::new(),
+            Some(check) => advise!("{} must succeed, for HTTP with a 2xx status", check),
+            None => Advice::default(),
         }
     }
 
     /// Describes what to do, without the commands to run on the droplet itself. They do not fit a
     /// line.
     pub(super) fn short_solution(&self) -> Advice {
-        let command = self.first().command.as_deref();
+        let command = self.first().command.as_ref();
         match &self.first().kind {
             FindingKind::Problem(problem) => problem.advice(),
             FindingKind::Release(found) => found.solution(command),
             FindingKind::TooManyDroplets { count, .. } => {
-                format!("to keep them, set `max = {count}` in the configuration").into()
+                advise!("to keep them, set {}", Setting::new("max").to(count))
             }
             FindingKind::MassFailure(_) if command.is_none() => Advice::new(
                 "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \
@@ -70,15 +70,15 @@ impl FindingGroup<'_> {
                 self.with_command("detach them, or tag them")
             }
             FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
-            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Advice::new(
-                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then `dropscale \
-                 doctor --fix`",
+            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => advise!(
+                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then {}",
+                dropscale("doctor --fix")
             ),
             FindingKind::NobodyScales { has_stopped: true, .. } => {
-                "to scale automatically, run `dropscale auto --watch`".into()
+                advise!("to scale automatically, run {}", dropscale("auto --watch"))
             }
             FindingKind::NobodyScales { host, .. } => {
-                format!("check `dropscale auto --watch` on {host}").into()
+                advise!("check {} on {host}", dropscale("auto --watch"))
             }
             FindingKind::ServerErrors { released: Some(_), .. } => {
                 Advice::new("to roll back, ").run(Remedy::rollback(command))
@@ -89,10 +89,8 @@ impl FindingGroup<'_> {
             FindingKind::OtherLimits { .. } => {
                 "use the same `min` and `max` on both machines".into()
             }
-            FindingKind::Paused { .. } => run("dropscale resume").then(" to end the pause"),
-            FindingKind::TemporaryLimits { .. } => {
-                run("dropscale limits --end").then(" to end them now")
-            }
+            FindingKind::Paused { .. } => run("resume").then(" to end the pause"),
+            FindingKind::TemporaryLimits { .. } => run("limits --end").then(" to end them now"),
             FindingKind::NoLiveSamples { .. } => {
                 Advice::new("check that ").name(Remedy::ShowPrograms).then(" works for this user")
             }
@@ -102,7 +100,7 @@ impl FindingGroup<'_> {
 
     fn solution_for_droplets(&self) -> Advice {
         let them = self.number("it", "them");
-        let command = self.first().command.as_deref();
+        let command = self.first().command.as_ref();
 
         match &self.first().kind {
             // A droplet that may run a rejected version gets no command that puts it back.
@@ -113,7 +111,7 @@ impl FindingGroup<'_> {
                 ))
             }
             FindingKind::DetachedTogether => {
-                Advice::new("put them back with ").name(Remedy::command("dropscale attach --all"))
+                Advice::new("put them back with ").name(Remedy::command("attach --all"))
             }
             FindingKind::NotDrained(StuckDrain::Kept) => {
                 self.with_command("start the workers again, and end the removal")
@@ -123,10 +121,10 @@ impl FindingGroup<'_> {
             )),
             FindingKind::DiskFull { .. } => self.with_command("free some space"),
             FindingKind::LeftOut => {
-                format!("run `dropscale doctor --fix` to put {them} back").into()
+                advise!("run {} to put {them} back", dropscale("doctor --fix"))
             }
             FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
-                format!("run `dropscale doctor --fix` to finish or remove {them}").into()
+                advise!("run {} to finish or remove {them}", dropscale("doctor --fix"))
             }
             FindingKind::ForeignOperationTag { .. } => self.with_command("delete the tag"),
             FindingKind::Off => self.or_remove(self.with_command(format!("power {them} on"))),
@@ -142,7 +140,7 @@ impl FindingGroup<'_> {
                 self.or_remove(self.with_command(format!("put {them} back")))
             }
             FindingKind::Outdated => {
-                let release = command.map_or(Remedy::Release, Remedy::command);
+                let release = command.cloned().map_or(Remedy::Release, Remedy::Command);
                 Advice::default().run(release).then(format!(" to replace {them}"))
             }
             FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),

@@ -68,23 +68,23 @@ impl FindingGroup<'_> {
     }
 
     /// Describes the problem and the solution in one line.
-    pub fn text(&self) -> String {
-        self.message().to_string()
+    pub fn text(&self) -> Advice {
+        self.message().in_shell()
     }
 
     /// Like [`Self::text`], with the remedies as values.
     pub(crate) fn message(&self) -> Advice {
         let solution = self.short_solution();
         if solution.is_empty() {
-            return self.what().into();
+            return self.what();
         }
-        Advice::new(self.what()).then(": ").then(solution)
+        self.what().then(": ").then(solution)
     }
 
-    pub fn what(&self) -> String {
-        match &self.first().kind {
+    pub fn what(&self) -> Advice {
+        let words = match &self.first().kind {
             FindingKind::Problem(problem) => problem.what(),
-            FindingKind::Release(found) => found.what(),
+            FindingKind::Release(found) => return found.what(),
             FindingKind::TooManyDroplets { count, max, guests } => {
                 let guests = match guests {
                     0 => String::new(),
@@ -158,7 +158,8 @@ impl FindingGroup<'_> {
                 format!("the fast path cannot read enough droplets over SSH ({error})")
             }
             _ => self.what_of_droplets(),
-        }
+        };
+        words.into()
     }
 
     pub(super) fn who(&self) -> String {
@@ -345,10 +346,11 @@ mod tests {
 
     use super::*;
     use crate::model::cluster::{Droplet, Problem};
+    use crate::util::advice::ShellCommand;
 
     fn findings(kind: &FindingKind, droplets: std::ops::RangeInclusive<u64>) -> Vec<Finding> {
         let finding = |id| Finding {
-            command: kind.is_out_of_service().then(|| "on".to_owned()),
+            command: kind.is_out_of_service().then(|| ShellCommand::Other("on".to_owned())),
             ..Finding::for_droplet(
                 kind.clone(),
                 &Droplet::example(id, &format!("web{id:03}")),
@@ -362,7 +364,7 @@ mod tests {
     fn the_same_finding_on_many_droplets_takes_one_line() {
         let mut all = findings(&FindingKind::Off, 1..=1000);
         all.extend(findings(&FindingKind::NoMetrics { silent_for: None }, 1001..=1001));
-        let texts: Vec<String> = group_findings(&all).iter().map(FindingGroup::text).collect();
+        let texts: Vec<Advice> = group_findings(&all).iter().map(FindingGroup::text).collect();
         assert_eq!(
             texts,
             [
@@ -372,7 +374,7 @@ mod tests {
             ]
         );
         let command = |finding: Finding| Finding {
-            command: Some(format!("adopt {}", finding.name)),
+            command: Some(ShellCommand::Other(format!("adopt {}", finding.name))),
             ..finding
         };
         let guests: Vec<Finding> =
@@ -388,7 +390,7 @@ mod tests {
     fn droplets_that_dropscale_cannot_remove_get_their_own_line() {
         let mut all = findings(&FindingKind::Off, 1..=3);
         all[0].is_removable = false;
-        let texts: Vec<String> = group_findings(&all).iter().map(FindingGroup::text).collect();
+        let texts: Vec<Advice> = group_findings(&all).iter().map(FindingGroup::text).collect();
         assert_eq!(
             texts,
             [

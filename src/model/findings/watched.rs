@@ -138,7 +138,7 @@ impl Notice {
             .with_solution(solution)
         } else {
             let argument = advice::name_or_id(&balancer.name, &balancer.id);
-            let command = Remedy::command(advice::command(["logs", "--summary", &argument]));
+            let command = Remedy::Command(advice::command(["logs", "--summary", &argument]));
             error(format!("{percent:.1}% of the responses of {name} are server errors"))
                 .with_solution(Advice::new("find the cause with ").name(command))
         };

@@ -8,116 +8,109 @@ use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
     Absence, Advice, ClusterSpec, DropletId, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure,
-    Member, Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left,
-    seconds_left, short_list,
+    Member, Metric, Observation, Problem, Remedy, SERVING, Stage, ToAdvice, Work, advise, elapsed,
+    format_time_left, seconds_left, short_list,
 };
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 const OTHER_OPERATION: &str = "another operation is running on this cluster";
 
 /// The reason why an operation is not started, or ended early on purpose.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "reason")]
 pub enum Refusal {
-    #[error("{}", at_maximum(*max, *off))]
     AtMaximum {
         max: usize,
         /// How many of the droplets are powered off.
         off: usize,
     },
     /// Another droplet would cost too much, or its price is unknown.
-    #[error("{}", at_spending_limit(*limit, *is_price_known))]
     SpendingLimit {
         /// The limit in dollars a month.
         limit: u32,
         /// Whether the prices of all droplets are known.
         is_price_known: bool,
     },
-    #[error("the minimum of {} is reached", plural(*min, "serving droplet"))]
-    AtMinimum { min: usize },
+    AtMinimum {
+        min: usize,
+    },
     /// There is no clone that may be removed.
-    #[error("no clone can be removed{}", guests_stay(*guests))]
     NoClone {
         /// How many droplets dropscale did not create.
         guests: usize,
     },
     /// More than half of the droplets fail the health check.
-    #[error("{0}")]
     MassFailure(MassFailure),
     /// This droplet may not be removed.
-    #[error("{name} is not removed: {why}")]
-    NotRemovable { name: String, why: NotRemovable },
-    #[error("{name} is not changed: {why}")]
-    NotChanged { name: String, why: NotChanged },
+    NotRemovable {
+        name: String,
+        why: NotRemovable,
+    },
+    NotChanged {
+        name: String,
+        why: NotChanged,
+    },
     /// A release cannot start or continue.
-    #[error("{0}")]
     NotReleased(NotReleased),
     /// Removing a droplet would overload the others.
-    #[error("the other droplets would be too busy with one droplet less ({})", titles(metrics))]
     WouldOverload {
         /// The metrics that would be too close to their scale-up thresholds.
         metrics: Vec<Metric>,
     },
     /// Enough clones are being created already, or as many as possible.
-    #[error("clones are still on their way ({})", short_list(droplets, String::clone))]
-    BeingCreated { droplets: Vec<String> },
+    BeingCreated {
+        droplets: Vec<String>,
+    },
     /// Something that the operation needs is missing.
-    #[error("{problem}")]
-    Incomplete { problem: Problem },
+    Incomplete {
+        problem: Problem,
+    },
     /// The snapshot is not available in the clone's region.
-    #[error("the snapshot {snapshot:?} is not in region {region}: transfer it there first")]
-    SnapshotElsewhere { snapshot: String, region: String },
+    SnapshotElsewhere {
+        snapshot: String,
+        region: String,
+    },
     /// The load balancer lists its droplets by id and has as many as it can.
-    #[error("the load balancer {name:?} {}: let it select droplets by tag", balancer_limit(*count))]
     LoadBalancerFull {
         name: String,
         /// How many droplets it has.
         count: usize,
     },
     /// The account's limit is reached.
-    #[error("the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it")]
-    DropletLimit { limit: u64 },
+    DropletLimit {
+        limit: u64,
+    },
     /// Another operation holds the cluster's lock.
-    #[error("{OTHER_OPERATION} ({0})")]
     #[serde(rename = "in_flight")]
     Locked(Holder),
     /// A command has reserved a clone, so clones are only removed by name.
-    #[error("{OTHER_OPERATION} ({0})")]
     #[serde(rename = "in_flight")]
     Reserved(Holder),
     /// A person waits for the lock, with a change that goes first.
-    #[error("{OTHER_OPERATION} ({0})")]
     #[serde(rename = "in_flight")]
     PersonWaiting(Holder),
     /// This process is running an operation already.
-    #[error("{OTHER_OPERATION}")]
     #[serde(rename = "in_flight")]
     Busy,
     /// An earlier operation did not finish.
-    #[error(
-        "an earlier operation is unfinished ({}): run `dropscale doctor --fix` to finish it now",
-        short_list(droplets, String::clone)
-    )]
     Unfinished {
         /// The names of the droplets that it worked on.
         droplets: Vec<String>,
     },
     /// The cluster was scaled a short time ago.
-    #[error("cooling down, {} left", format_time_left(*remaining))]
     Cooldown {
         /// The rest of the cooldown.
         #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
         remaining: Duration,
     },
     /// A user has paused autoscaling.
-    #[error("autoscaling is paused for another {}", format_time_left(*remaining))]
     Paused {
         /// The rest of the pause.
         #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
         remaining: Duration,
     },
     /// Earlier operations failed.
-    #[error("{}", class.next_try(*failures, &format!("in {}", format_time_left(*remaining))))]
     BackingOff {
         /// The rest of the wait.
         #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
@@ -128,44 +121,116 @@ pub enum Refusal {
         class: FailureClass,
     },
     /// The minimum would be above the maximum.
-    #[error("the minimum of {min} is above the maximum of {max}")]
-    ContradictoryLimits { min: usize, max: usize },
+    ContradictoryLimits {
+        min: usize,
+        max: usize,
+    },
     /// A reboot or a rolling command would take out droplets that the minimum needs.
-    #[error("{}", none_to_spare(droplets, *min))]
-    NoneToSpare { droplets: String, min: usize },
+    NoneToSpare {
+        droplets: String,
+        min: usize,
+    },
     /// No drain command is set, so it is unknown when a clone has finished its jobs.
-    #[error(
-        "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \
-         configuration"
-    )]
     NoDrainCommand,
     /// The removal of these clones is stuck.
-    #[error(
-        "removals have stopped, because {} did not drain: see `dropscale doctor`",
-        short_list(droplets, String::clone)
-    )]
-    DrainStuck { droplets: Vec<String> },
+    DrainStuck {
+        droplets: Vec<String>,
+    },
     /// The base droplet alone would serve another version.
-    #[error("one clone stays, because the base droplet runs another version")]
     LastOfVersion,
     /// All clones that should be behind the load balancer are there.
-    #[error("no clone has to be put back")]
     NothingToAttach,
     /// There is no unfinished operation.
-    #[error("there is no unfinished operation")]
     NothingToFinish,
     /// The cluster's mode does not allow scaling down.
-    #[error("scaling down is off (mode = \"up-only\")")]
     UpOnly,
     /// The cluster's mode does not allow changes.
-    #[error("autoscaling only gives advice (mode = \"advise\")")]
     AdviseOnly,
     /// The program was started with `--read-only`.
-    #[error("changes are disabled by --read-only: start dropscale without it")]
     ReadOnly,
     /// The program was started with `--dry-run`.
-    #[error("changes are disabled by --dry-run: start dropscale without it")]
     DryRun,
+}
+
+impl ToAdvice for Refusal {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::AtMaximum { max, off } => at_maximum(*max, *off).into(),
+            Self::SpendingLimit { limit, is_price_known } => {
+                at_spending_limit(*limit, *is_price_known).into()
+            }
+            Self::AtMinimum { min } => {
+                advise!("the minimum of {} is reached", plural(*min, "serving droplet"))
+            }
+            Self::NoClone { guests } => advise!("no clone can be removed{}", guests_stay(*guests)),
+            Self::MassFailure(failure) => advise!("{failure}"),
+            Self::NotRemovable { name, why } => advise!("{name} is not removed: {}", why),
+            Self::NotChanged { name, why } => advise!("{name} is not changed: {}", why),
+            Self::NotReleased(why) => why.to_advice(),
+            Self::WouldOverload { metrics } => advise!(
+                "the other droplets would be too busy with one droplet less ({})",
+                titles(metrics)
+            ),
+            Self::BeingCreated { droplets } => {
+                advise!("clones are still on their way ({})", short_list(droplets, String::clone))
+            }
+            Self::Incomplete { problem } => problem.to_advice(),
+            Self::SnapshotElsewhere { snapshot, region } => advise!(
+                "the snapshot {snapshot:?} is not in region {region}: transfer it there first"
+            ),
+            Self::LoadBalancerFull { name, count } => advise!(
+                "the load balancer {name:?} {}: let it select droplets by tag",
+                balancer_limit(*count)
+            ),
+            Self::DropletLimit { limit } => advise!(
+                "the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it"
+            ),
+            Self::Locked(holder) | Self::Reserved(holder) | Self::PersonWaiting(holder) => {
+                advise!("{OTHER_OPERATION} ({holder})")
+            }
+            Self::Busy => OTHER_OPERATION.into(),
+            Self::Unfinished { droplets } => advise!(
+                "an earlier operation is unfinished ({}): run {} to finish it now",
+                short_list(droplets, String::clone),
+                dropscale("doctor --fix")
+            ),
+            Self::Cooldown { remaining } => {
+                advise!("cooling down, {} left", format_time_left(*remaining))
+            }
+            Self::Paused { remaining } => {
+                advise!("autoscaling is paused for another {}", format_time_left(*remaining))
+            }
+            Self::BackingOff { remaining, failures, class } => {
+                class.next_try(*failures, &format!("in {}", format_time_left(*remaining))).into()
+            }
+            Self::ContradictoryLimits { min, max } => {
+                advise!("the minimum of {min} is above the maximum of {max}")
+            }
+            Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min).in_shell(),
+            Self::NoDrainCommand => advise!(
+                "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \
+         configuration"
+            ),
+            Self::DrainStuck { droplets } => advise!(
+                "removals have stopped, because {} did not drain: see {}",
+                short_list(droplets, String::clone),
+                dropscale("doctor")
+            ),
+            Self::LastOfVersion => {
+                advise!("one clone stays, because the base droplet runs another version")
+            }
+            Self::NothingToAttach => advise!("no clone has to be put back"),
+            Self::NothingToFinish => advise!("there is no unfinished operation"),
+            Self::UpOnly => advise!("scaling down is off (mode = \"up-only\")"),
+            Self::AdviseOnly => advise!("autoscaling only gives advice (mode = \"advise\")"),
+            Self::ReadOnly => {
+                advise!("changes are disabled by --read-only: start dropscale without it")
+            }
+            Self::DryRun => {
+                advise!("changes are disabled by --dry-run: start dropscale without it")
+            }
+        }
+    }
 }
 
 /// Who has written the tag that is in the way of an operation, and for how long that tag applies.
@@ -189,114 +254,158 @@ impl fmt::Display for Holder {
 }
 
 /// The reason why a droplet may not be removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, thiserror::Error)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "each text says what the variant means")]
+#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotRemovable {
-    #[error("it is not in the cluster")]
     Unknown,
-    #[error("it is the base droplet")]
     Base,
-    #[error(
-        "another machine uses it as the base droplet; set the same `base_droplet` on every machine"
-    )]
     BaseElsewhere,
-    #[error("dropscale did not create it; run `dropscale adopt` to let dropscale manage it")]
     Guest,
-    #[error("it is protected")]
     Protected,
-    #[error("it is already being removed")]
     Draining,
-    #[error("it no longer fails its health check behind the load balancer")]
     NotFailing,
-    #[error("its ownership tag was removed")]
     Disowned,
-    #[error("it was taken out of the cluster")]
     LeftCluster,
-    #[error(
-        "it was detached from the load balancer; attach it again, or remove it by name with \
-         `dropscale down`"
-    )]
     Detached,
-    #[error("the tag of the operation was removed")]
     Untagged,
 }
 
+impl ToAdvice for NotRemovable {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::Unknown => advise!("it is not in the cluster"),
+            Self::Base => advise!("it is the base droplet"),
+            Self::BaseElsewhere => advise!(
+                "another machine uses it as the base droplet; set the same `base_droplet` on every machine"
+            ),
+            Self::Guest => advise!(
+                "dropscale did not create it; run {} to let dropscale manage it",
+                dropscale("adopt")
+            ),
+            Self::Protected => advise!("it is protected"),
+            Self::Draining => advise!("it is already being removed"),
+            Self::NotFailing => {
+                advise!("it no longer fails its health check behind the load balancer")
+            }
+            Self::Disowned => advise!("its ownership tag was removed"),
+            Self::LeftCluster => advise!("it was taken out of the cluster"),
+            Self::Detached => advise!(
+                "it was detached from the load balancer; attach it again, or remove it by name \
+                 with {}",
+                dropscale("down")
+            ),
+            Self::Untagged => advise!("the tag of the operation was removed"),
+        }
+    }
+}
+
 /// The reason why a droplet is not changed as a person requested.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "each text says what the variant means")]
+#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotChanged {
-    #[error("it is not in the cluster")]
     Unknown,
-    #[error("dropscale did not create it. To do it yourself, run `{command}`")]
     Guest { command: String },
-    #[error("an operation on it is unfinished. Run `dropscale doctor --fix` first")]
     Unfinished,
-    #[error("it is not behind the load balancer")]
     Detached,
-    #[error("it is behind the load balancer already")]
     Attached,
-    #[error("it is on already")]
     On,
-    #[error("it is off. Power it on first")]
     Off,
-    #[error(
-        "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. \
-         To switch without downtime, give all serving droplets the tag {SERVING}{tag}, and then \
-         let the load balancer select that one"
-    )]
     NeedsTag { tag: String },
 }
 
+impl ToAdvice for NotChanged {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::Unknown => advise!("it is not in the cluster"),
+            Self::Guest { command } => {
+                advise!("dropscale did not create it. To do it yourself, run `{command}`")
+            }
+            Self::Unfinished => {
+                advise!("an operation on it is unfinished. Run {} first", dropscale("doctor --fix"))
+            }
+            Self::Detached => advise!("it is not behind the load balancer"),
+            Self::Attached => advise!("it is behind the load balancer already"),
+            Self::On => advise!("it is on already"),
+            Self::Off => advise!("it is off. Power it on first"),
+            Self::NeedsTag { tag } => advise!(
+                "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. \
+         To switch without downtime, give all serving droplets the tag {SERVING}{tag}, and then \
+         let the load balancer select that one"
+            ),
+        }
+    }
+}
+
 /// The reason why a release does not start or continue.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "each text says what the variant means")]
+#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotReleased {
-    #[error(
-        "a release is running. Wait for its end, or see `dropscale status` for how to roll it back"
-    )]
     Running,
-    #[error("no release is running")]
     NotRunning,
-    #[error("the new droplets of the release have not served long enough")]
     Waiting,
-    #[error("another machine has started a release")]
     Changed,
-    #[error("{version} is rejected: {why}. Its rollback starts")]
     Rejected { version: String, why: String },
-    #[error("the snapshot with the ID {id} no longer exists")]
     SnapshotDeleted { id: u64 },
-    #[error("there is no size {size:?}{suggestion}")]
     UnknownSize { size: String, suggestion: String },
-    #[error(
-        "the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose \
-         another --size"
-    )]
     DiskTooSmall { size: String, disk_gib: u64, needs_gib: u64 },
-    #[error(
-        "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. \
-         Raise `max_monthly_cost`, remove clones, or choose a smaller --size"
-    )]
     TooExpensive { monthly: String, limit: u32 },
-    #[error("the new droplet {name} is not behind the load balancer")]
     Detached { name: String },
-    #[error("the new droplet {name} lacks the cluster's tag")]
     Untagged { name: String, id: DropletId },
-    #[error("{failures} steps failed in a row: {}", class.describe())]
     GaveUp { failures: u32, class: FailureClass },
-    #[error("{why}. {way_out}")]
-    Blocked { why: Box<Refusal>, way_out: String },
-    #[error(
-        "the version could not be checked, because {0}. Set `clone.check`, and leave out --strict"
-    )]
+    Blocked { why: Box<Refusal>, way_out: Advice },
     Unchecked(crate::model::cluster::Unchecked),
-    #[error(
-        "{version} is in use already. To replace its clones all the same, run `dropscale deploy \
-         --renew`"
-    )]
     InUse { version: String },
+}
+
+impl ToAdvice for NotReleased {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::Running => advise!(
+                "a release is running. Wait for its end, or see {} for how to roll it back",
+                dropscale("status")
+            ),
+            Self::NotRunning => advise!("no release is running"),
+            Self::Waiting => advise!("the new droplets of the release have not served long enough"),
+            Self::Changed => advise!("another machine has started a release"),
+            Self::Rejected { version, why } => {
+                advise!("{version} is rejected: {why}. Its rollback starts")
+            }
+            Self::SnapshotDeleted { id } => {
+                advise!("the snapshot with the ID {id} no longer exists")
+            }
+            Self::UnknownSize { size, suggestion } => {
+                advise!("there is no size {size:?}{suggestion}")
+            }
+            Self::DiskTooSmall { size, disk_gib, needs_gib } => advise!(
+                "the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose \
+         another --size"
+            ),
+            Self::TooExpensive { monthly, limit } => advise!(
+                "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. \
+         Raise `max_monthly_cost`, remove clones, or choose a smaller --size"
+            ),
+            Self::Detached { name } => {
+                advise!("the new droplet {name} is not behind the load balancer")
+            }
+            Self::Untagged { name, .. } => {
+                advise!("the new droplet {name} lacks the cluster's tag")
+            }
+            Self::GaveUp { failures, class } => {
+                advise!("{failures} steps failed in a row: {}", class.describe())
+            }
+            Self::Blocked { why, way_out } => advise!("{}. {}", **why, way_out),
+            Self::Unchecked(why) => advise!(
+                "the version could not be checked, because {why}. Set `clone.check`, and leave out --strict"
+            ),
+            Self::InUse { version } => advise!(
+                "{version} is in use already. To replace its clones all the same, run {}",
+                dropscale("deploy --renew")
+            ),
+        }
+    }
 }
 
 impl Refusal {
@@ -385,13 +494,13 @@ impl Refusal {
     pub(crate) fn message(&self) -> Advice {
         match self {
             Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min),
-            _ => self.to_string().into(),
+            _ => self.to_advice(),
         }
     }
 
     /// Describes the refusal, and names the droplets that cause it.
-    pub(crate) fn explain(&self, observation: &Observation) -> String {
-        self.explanation(observation).to_string()
+    pub(crate) fn explain(&self, observation: &Observation) -> Advice {
+        self.explanation(observation).in_shell()
     }
 
     /// Like [`Self::explain`], with the remedies as values.
@@ -562,12 +671,15 @@ fn at_spending_limit(limit: u32, is_price_known: bool) -> String {
     format!("a price is unknown, so the spending limit of ${limit}/mo cannot be checked")
 }
 
-fn guests_stay(guests: usize) -> String {
+fn guests_stay(guests: usize) -> Advice {
     match guests {
-        0 => String::new(),
-        1 => ": the other droplet was not created by dropscale (see `dropscale adopt`)".to_owned(),
-        _ => format!(
-            ": the other {guests} droplets were not created by dropscale (see `dropscale adopt`)"
+        0 => Advice::default(),
+        1 => {
+            advise!(": the other droplet was not created by dropscale (see {})", dropscale("adopt"))
+        }
+        _ => advise!(
+            ": the other {guests} droplets were not created by dropscale (see {})",
+            dropscale("adopt")
         ),
     }
 }

@@ -1,15 +1,16 @@
 //! A reason to reconsider a plan. A confirmed change that has waited is asked about again if it has gained
 //! one, so a warning has a kind that stays the same while its figures change.
 
-use std::fmt;
 use std::ops::Deref;
 
 use serde::{Serialize, Serializer};
 
+use crate::model::cluster::{Advice, ToAdvice, advise};
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     kind: WarningKind,
-    pub claim: String,
+    pub claim: Advice,
     /// The measurements that follow the claim, after a colon.
     pub figures: Option<String>,
 }
@@ -42,11 +43,11 @@ pub(crate) enum Strain {
 }
 
 impl Warning {
-    pub(crate) fn new(kind: WarningKind, claim: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: WarningKind, claim: impl Into<Advice>) -> Self {
         Self { kind, claim: claim.into(), figures: None }
     }
 
-    pub(crate) fn of_load(strain: Strain, claim: impl Into<String>, figures: String) -> Self {
+    pub(crate) fn of_load(strain: Strain, claim: impl Into<Advice>, figures: String) -> Self {
         Self { figures: Some(figures), ..Self::new(WarningKind::Load(strain), claim) }
     }
 
@@ -70,18 +71,24 @@ impl From<String> for Warning {
     }
 }
 
-impl fmt::Display for Warning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl From<Advice> for Warning {
+    fn from(claim: Advice) -> Self {
+        Self::new(WarningKind::Fixed, claim)
+    }
+}
+
+impl ToAdvice for Warning {
+    fn to_advice(&self) -> Advice {
         match &self.figures {
-            Some(figures) => write!(f, "{}: {figures}", self.claim),
-            None => f.write_str(&self.claim),
+            Some(figures) => advise!("{}: {figures}", self.claim),
+            None => self.claim.clone(),
         }
     }
 }
 
 impl Serialize for Warning {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        self.to_advice().serialize(serializer)
     }
 }
 
@@ -98,8 +105,8 @@ impl Warnings {
         self.0.extend(warnings.into_iter().map(Into::into));
     }
 
-    pub fn texts(&self) -> Vec<String> {
-        self.iter().map(Warning::to_string).collect()
+    pub fn texts(&self) -> Vec<Advice> {
+        self.iter().map(Warning::to_advice).collect()
     }
 }
 

@@ -5,17 +5,12 @@ use std::path::Path;
 
 use super::data::has_part;
 use super::facts::{Facts, Section};
-use super::report::{Risk, SurveyReport, Topic};
+use super::report::{Finding, SurveyReport, Topic};
 use super::sites;
 use super::start::is_application;
-use crate::model::cluster::short_list;
+use crate::model::cluster::{advise, short_list};
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
-
-const OUTDATED: Risk = Risk {
-    topic: Topic::Snapshot,
-    consequence: "New clones would still run the old code.",
-    remedy: "Release the change with `dropscale deploy`",
-};
 
 /// Where applications usually are, if neither a process nor the web server names a folder.
 const USUAL_FOLDERS: [&str; 2] = ["/srv", "/var/www"];
@@ -41,10 +36,16 @@ pub fn judge_changes(facts: &Facts, report: &mut SurveyReport) {
         let files = count_changed_files(facts, folder);
         if files > 0 {
             let files = plural(files, "file");
-            report.add(
-                &OUTDATED,
-                format!("{files} of code in {} changed after the snapshot", folder.display()),
-            );
+            report.add_finding(Finding {
+                topic: Topic::Snapshot,
+                evidence: format!(
+                    "{files} of code in {} changed after the snapshot",
+                    folder.display()
+                ),
+                consequence: "New clones would still run the old code.".to_owned(),
+                remedy: advise!("Release the change with {}", dropscale("deploy")),
+                danger: None,
+            });
             has_changed = true;
         }
     }
@@ -56,7 +57,7 @@ pub fn judge_changes(facts: &Facts, report: &mut SurveyReport) {
         report.add_gap(
             Topic::Snapshot,
             "the folder of your application is unknown",
-            "If it has changed since the snapshot, run `dropscale deploy`",
+            advise!("If it has changed since the snapshot, run {}", dropscale("deploy")),
         );
     }
     report.require(Topic::Snapshot, facts, &[Section::Changes]);

@@ -21,7 +21,7 @@ pub(crate) fn connection_notes(facts: &Facts, max_droplets: usize) -> Vec<Findin
             topic: Topic::Connections,
             evidence: describe(server, connections, max_droplets),
             consequence: CONSEQUENCE.to_owned(),
-            remedy: REMEDY.to_owned(),
+            remedy: REMEDY.into(),
             danger: None,
         });
     }

@@ -3,6 +3,7 @@
 
 use super::facts::Directive;
 use super::{Facts, Finding, SurveyReport, Topic, sites};
+use crate::model::cluster::advise;
 
 const CONSEQUENCE: &str = "A throttled crawler would look like an overload, and add droplets.";
 
@@ -14,7 +15,7 @@ pub fn judge(facts: &Facts, report: &mut SurveyReport) {
             topic: Topic::RateLimits,
             evidence: format!("nginx's `{name}` answers with a server error, in {file}"),
             consequence: CONSEQUENCE.to_owned(),
-            remedy: format!("Set `{name}_status 429`"),
+            remedy: advise!("Set `{name}_status 429`"),
             danger: None,
         };
         if !report.notes.contains(&note) {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::facts::{Facts, Section};
+use crate::model::cluster::{Advice, advise};
+use crate::util::advice::dropscale;
 
 pub const REMEDIES_PAGE: &str = "docs/preparing.md";
 
@@ -93,15 +95,15 @@ pub struct Finding {
     pub topic: Topic,
     pub evidence: String,
     pub consequence: String,
-    pub remedy: String,
+    pub remedy: Advice,
     #[serde(skip)]
     pub danger: Option<Danger>,
 }
 
 impl Finding {
     /// Returns the remedy with the place that explains it.
-    pub fn linked_remedy(&self) -> String {
-        format!("{}. See {}", self.remedy, self.topic.link())
+    pub fn linked_remedy(&self) -> Advice {
+        advise!("{}. See {}", self.remedy, self.topic.link())
     }
 }
 
@@ -111,7 +113,7 @@ pub struct Gap {
     pub topics: Vec<Topic>,
     pub reason: String,
     /// How to close the gap.
-    pub remedy: String,
+    pub remedy: Advice,
 }
 
 impl Gap {
@@ -147,27 +149,30 @@ impl SurveyReport {
         evidence: String,
         danger: Option<Danger>,
     ) {
-        let finding = Finding {
+        self.add_finding(Finding {
             topic: risk.topic,
             evidence,
             consequence: risk.consequence.to_owned(),
-            remedy: risk.remedy.to_owned(),
+            remedy: risk.remedy.into(),
             danger,
-        };
+        });
+    }
+
+    pub(super) fn add_finding(&mut self, finding: Finding) {
         if !self.findings.contains(&finding) {
             self.findings.push(finding);
         }
     }
 
     /// Records that a topic was not fully checked. Topics with the same reason share one gap.
-    pub fn add_gap(&mut self, topic: Topic, reason: &str, remedy: &str) {
+    pub fn add_gap(&mut self, topic: Topic, reason: &str, remedy: impl Into<Advice>) {
         match self.gaps.iter_mut().find(|gap| gap.reason == reason) {
             Some(gap) if gap.topics.contains(&topic) => {}
             Some(gap) => gap.topics.push(topic),
             None => self.gaps.push(Gap {
                 topics: vec![topic],
                 reason: reason.to_owned(),
-                remedy: remedy.to_owned(),
+                remedy: remedy.into(),
             }),
         }
     }
@@ -176,12 +181,12 @@ impl SurveyReport {
     pub fn explain_missing_root(&mut self, cause: &str, remedy: &str) {
         if let Some(gap) = self.gaps.iter_mut().find(|gap| gap.reason == NEEDS_ROOT) {
             gap.reason = format!("{NEEDS_ROOT}, and {cause}");
-            remedy.clone_into(&mut gap.remedy);
+            gap.remedy = remedy.into();
         }
     }
 
     /// Lets the caller add its flags to the commands in all remedies.
-    pub fn complete_remedies(&mut self, complete: impl Fn(&str) -> String) {
+    pub fn complete_remedies(&mut self, complete: impl Fn(&Advice) -> Advice) {
         for finding in &mut self.findings {
             finding.remedy = complete(&finding.remedy);
         }
@@ -230,10 +235,17 @@ impl SurveyReport {
                 "not all files could be searched in time",
                 "Look for data in the largest folders yourself",
             ),
-            Section::Changes => (
-                "not all files could be compared with the snapshot",
-                "If your application has changed since then, run `dropscale deploy`",
-            ),
+            Section::Changes => {
+                let remedy = advise!(
+                    "If your application has changed since then, run {}",
+                    dropscale("deploy")
+                );
+                return self.add_gap(
+                    topic,
+                    "not all files could be compared with the snapshot",
+                    remedy,
+                );
+            }
             Section::Processes | Section::Network | Section::Jobs => {
                 ("the survey did not finish", "Run this again when the droplet is less busy")
             }

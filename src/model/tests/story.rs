@@ -206,7 +206,7 @@ impl Story {
     }
 
     pub fn cause(&self) -> String {
-        self.with_text(|text| text.explain(Some(&self.observation)).cause)
+        self.with_text(|text| text.explain(Some(&self.observation)).cause).plain()
     }
 
     pub fn limit(&self) -> Option<LearnedLimit> {
@@ -214,7 +214,9 @@ impl Story {
     }
 
     pub fn says(&self, words: &str) -> bool {
-        self.with_text(|text| text.notices().iter().any(|notice| notice.text().contains(words)))
+        self.with_text(|text| {
+            text.notices().iter().any(|notice| notice.text().plain().contains(words))
+        })
     }
 
     fn with_text<T>(&self, read: impl FnOnce(&LoadText<'_>) -> T) -> T {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::App;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{AppState, ClusterState, Event, EventKind, Topic, Witness};
+use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
 use crate::tui::status::repeats_problem;
@@ -25,12 +26,12 @@ fn has_made_way(event: &Event) -> bool {
 }
 
 /// Returns an event's text. A finished recovery only shows its result, as its name sounds alarming.
-fn describe(event: &Event) -> String {
+fn describe(event: &Event) -> Advice {
     match &event.kind {
         EventKind::OperationEnded { kind, outcome: Outcome::Done(result), .. }
             if *kind == Kind::Recover =>
         {
-            result.clone()
+            result.to_advice()
         }
         _ => event.text(),
     }
@@ -73,7 +74,7 @@ impl App {
                 }
 
                 if index != self.shared.settings.cluster {
-                    let text = format!("{}: {}", cluster.spec.name, describe(event));
+                    let text = format!("{}: {}", cluster.spec.name, describe(event).plain());
                     self.toast(event.level(), text);
                 } else if self.shared.is_paused || !is_told(event, cluster, self.tab()) {
                     let text = self.page_context().complete(&describe(event));

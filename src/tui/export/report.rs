@@ -91,7 +91,8 @@ fn add_events<'a>(text: &mut String, events: impl Iterator<Item = &'a Event>, zo
     *text += "\n## Events\n\n| time | level | event |\n|---|---|---|\n";
     for event in events {
         let time = date(event.at, zone);
-        let _ = writeln!(text, "| {time} | {:?} | {} |", event.level(), escape(&event.text()));
+        let _ =
+            writeln!(text, "| {time} | {:?} | {} |", event.level(), escape(&event.text().plain()));
     }
 }
 

@@ -158,12 +158,12 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
 
 fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
     let context = viewpoint.context;
-    let brief = Part::new(Priority::Always, context.sentence(&news.brief));
+    let brief = Part::new(Priority::Always, context.sentence(&news.brief.plain()));
     // The reason for a rejection has a share of errors of its own.
     if news.subject == Subject::Rejection {
-        row.add(Part::new(Priority::Always, news.brief.clone()));
+        row.add(Part::new(Priority::Always, news.brief.plain()));
     } else {
-        row.add(brief.or_longer(Priority::Medium, context.sentence(&news.what)));
+        row.add(brief.or_longer(Priority::Medium, context.sentence(&news.what.plain())));
     }
     row.droplets.clone_from(&news.droplets);
     let key = viewpoint.key_of_advice(&news.solution, row);

@@ -25,7 +25,7 @@ pub fn describe_trouble(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Optio
     let context = viewpoint.context;
     if let Some(error) = connection_problem(context.cluster) {
         let mut row = start(Level::Error, "No connection", context);
-        let error = context.highlight(context.complete(&context.sentence(error)));
+        let error = context.highlight(context.sentence(&context.complete(error)));
         row.add(Part::new(Priority::Always, error));
         return Some(Lead { row, is_reason: false });
     }
@@ -54,8 +54,8 @@ pub fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
     let context = viewpoint.context;
     let line = |text: &Advice| news.line(text, context, |_| None);
 
-    let what = Part::new(Priority::Always, line(&Advice::new(&news.brief)));
-    let mut row = Row::new(what.or_longer(Priority::High, line(&Advice::new(&news.what))));
+    let what = Part::new(Priority::Always, line(&news.brief));
+    let mut row = Row::new(what.or_longer(Priority::High, line(&news.what)));
     row.droplets.clone_from(&news.droplets);
     let key = viewpoint.key_of_advice(&news.solution, &row);
 

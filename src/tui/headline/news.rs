@@ -11,7 +11,7 @@ use super::Viewpoint;
 use crate::config::keymap::KeyAction;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
-use crate::model::cluster::{Advice, DropletId, ReleaseState, elapsed};
+use crate::model::cluster::{Advice, DropletId, ReleaseState, advise, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::LoadSource;
 use crate::tui::format::clock;
@@ -28,9 +28,9 @@ pub struct News {
     pub level: Level,
     pub(super) subject: Subject,
     pub(super) droplets: Vec<DropletId>,
-    pub(super) what: String,
+    pub(super) what: Advice,
     /// `what` without its evidence.
-    pub(super) brief: String,
+    pub(super) brief: Advice,
     pub(super) solution: Advice,
     /// The whole line, with what to do.
     pub message: Advice,
@@ -122,20 +122,21 @@ impl News {
         let symbol = context.theme().mark(self.level);
         // The names of programs are shown as they are.
         if self.subject == Subject::Anomaly {
-            return vec![symbol, text.to_string().into()].into();
+            return vec![symbol, text.plain().into()].into();
         }
         context.highlight(vec![symbol, context.advise_within_reach(text, target_of).into()])
     }
 
-    fn plain(level: Level, subject: Subject, brief: String, what: String) -> Self {
-        let message = Advice::new(&what);
+    fn plain(level: Level, subject: Subject, brief: String, what: impl Into<Advice>) -> Self {
+        let what = what.into();
+        let message = what.clone();
         let solution = Advice::default();
         Self {
             level,
             subject,
             droplets: Vec::new(),
             what,
-            brief,
+            brief: brief.into(),
             solution,
             message,
             is_reason: false,
@@ -151,8 +152,8 @@ impl News {
             && only.kind == FindingKind::Off
             && context.cluster.group.is_none()
         {
-            brief = format!("{} is off", only.name);
-            what = format!("{brief}, and gets no requests");
+            brief = format!("{} is off", only.name).into();
+            what = advise!("{}, and gets no requests", brief);
         }
 
         let droplets = droplets_of(problem, context);
@@ -162,9 +163,9 @@ impl News {
         if droplets.first().is_some_and(|id| context.is_worked_on(*id)) {
             solution = Advice::default();
             message = if problem.kind == NoticeKind::Explained {
-                format!("{}. {}", problem.what, problem.consequence).into()
+                advise!("{}. {}", problem.what, problem.consequence)
             } else {
-                problem.text_without_advice().into()
+                problem.text_without_advice()
             };
         }
 
@@ -216,7 +217,7 @@ impl News {
 
         let when = clock(ended_at, &context.options.zone);
         let brief = format!("{} failed at {when}", operation.kind.words().activity);
-        let what = format!("{brief}: {text}");
+        let what = advise!("{brief}: {}", text);
         Some(Self::plain(Level::Error, Subject::Other, brief, what))
     }
 }

@@ -13,7 +13,7 @@ use super::dialog::{WIDTH, draw_buttons, draw_frame, size_for};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
-use crate::model::cluster::{Pause, Presence, elapsed, format_duration};
+use crate::model::cluster::{Advice, Pause, Presence, advise, elapsed, format_duration};
 use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
@@ -186,7 +186,7 @@ impl AutoDialog {
             lines.push(Line::from(vec![heading("off here"), text.into()]));
         }
         if let Some(refusal) = context.state.refusal() {
-            lines.extend([Line::default(), warning(&refusal.to_string(), context)]);
+            lines.extend([Line::default(), warning(&refusal, context)]);
         }
         if matches!(context.cluster.connection, ConnectionState::Failing { .. }) {
             lines.push(warning("the API is failing, so this may be outdated", context));
@@ -380,7 +380,7 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
         && decision.action != ScalingAction::NoChange
     {
         let change = decision.sentence(&context.cluster.explanation(decision));
-        lines.push(warning(&format!("it starts immediately: {change}"), context));
+        lines.push(warning(&advise!("it starts immediately: {}", change), context));
     }
     lines
 }
@@ -394,7 +394,7 @@ fn explain(choice: Choice, text: &str) -> Line<'static> {
     Line::from(vec![heading(choice.label()), text.to_owned().into()])
 }
 
-fn warning(text: &str, context: &Context) -> Line<'static> {
+fn warning(text: impl Into<Advice>, context: &Context) -> Line<'static> {
     let symbol = Span::styled(format!("{:>12}", "!  "), context.theme().warning);
-    Line::from(vec![symbol, context.complete(&context.sentence(text)).into()])
+    Line::from(vec![symbol, context.sentence(&context.complete(text)).into()])
 }

@@ -6,7 +6,7 @@ use ratatui::text::{Line, Span};
 
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::worker::Event;
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{Advice, DropletId};
 use crate::tui::format::{clock, date};
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
@@ -15,7 +15,7 @@ use crate::tui::widgets::{PAGE_ROWS, fact, scrolled, text_overlay};
 pub struct EventDetails {
     event: Event,
     title: &'static str,
-    text: String,
+    text: Advice,
     /// The end of an operation, or all events of an incident.
     related: Vec<Event>,
     scroll: u16,
@@ -26,7 +26,7 @@ impl EventDetails {
         Self { title: "Event", text: event.text(), event, related: Vec::from_iter(end), scroll: 0 }
     }
 
-    pub fn of_incident(heading: Event, headline: String, events: Vec<Event>) -> Self {
+    pub fn of_incident(heading: Event, headline: Advice, events: Vec<Event>) -> Self {
         Self { event: heading, title: "Incident", text: headline, related: events, scroll: 0 }
     }
 

@@ -12,7 +12,7 @@ use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Deployment, Operation};
 use crate::control::worker::{ClusterState, Command};
-use crate::model::cluster::{Image, Observation, ReleaseState, elapsed};
+use crate::model::cluster::{Image, Observation, ReleaseState, ToAdvice, elapsed};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::tui::format::age;
@@ -139,7 +139,7 @@ fn release_entry(
     let cluster = Arc::clone(cluster);
     ListEntry::new(label, details, move || match &deployment {
         Ok(deployment) => choose_options(deployment.clone(), &cluster),
-        Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_string())],
+        Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_advice().plain())],
     })
 }
 

@@ -51,7 +51,7 @@ mod tests {
         let mut state = Fixture::new(3).build();
         state.clusters.push(state.clusters[0].clone());
         let options = Options {
-            command_flags: " --config 'my files/web.toml'".to_owned(),
+            command_flags: crate::util::advice::CommandFlags::one("config", "my files/web.toml"),
             ..fixtures::options()
         };
         let unread = FindingKind::Problem(Problem::SnapshotsUnread {
@@ -64,7 +64,10 @@ mod tests {
             App::open(Arc::new(state), options, |_, _| Err(crate::tui::CommandError::Unknown));
         let context = app.page_context();
         assert_eq!(
-            context.complete("run `dropscale adopt`"),
+            context.complete(crate::model::cluster::advise!(
+                "run {}",
+                crate::util::advice::dropscale("adopt")
+            )),
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
         let problem = context.advise(&context.problems().iter().next().unwrap().message());

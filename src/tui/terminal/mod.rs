@@ -27,29 +27,42 @@ pub use signals::{
 pub use tty::{TerminalOutput, Tty};
 
 use crate::io::ssh::SSH_FAILED;
+use crate::model::cluster::{Advice, ToAdvice, advise};
+use crate::util::advice::dropscale;
 use crate::util::text::clean;
 
 /// An error that prevents or ends the interface.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub enum TuiError {
     /// There is no terminal.
-    #[error("{stream} is not a terminal. Use `dropscale status` or `dropscale auto` instead")]
     NotATerminal {
         /// The stream that is not a terminal.
         stream: &'static str,
     },
     /// The terminal does not work.
-    #[error("cannot use the terminal: {0}")]
-    Terminal(#[source] io::Error),
+    Terminal(io::Error),
     /// The control loop has ended because of a bug.
-    #[error(
-        "internal error: the control loop stopped{why}. Start dropscale again to finish a running \
-         operation"
-    )]
     WorkerStopped {
         /// The reason in brackets, if known.
         why: String,
     },
+}
+
+impl ToAdvice for TuiError {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::NotATerminal { stream } => advise!(
+                "{stream} is not a terminal. Use {} or {} instead",
+                dropscale("status"),
+                dropscale("auto")
+            ),
+            Self::Terminal(why) => advise!("cannot use the terminal: {why}"),
+            Self::WorkerStopped { why } => advise!(
+                "internal error: the control loop stopped{why}. Start dropscale again to finish a running \
+         operation"
+            ),
+        }
+    }
 }
 
 /// Uses the terminal until it is dropped.

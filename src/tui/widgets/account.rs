@@ -59,7 +59,7 @@ pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -
 
     let mut line = Line::from(Span::styled(text, context.theme().label));
     if let Some(command) = command {
-        line.push_span((command + &context.options.command_flags).bold());
+        line.push_span(command.with_flags(&context.options.command_flags).plain().bold());
     }
     line
 }

@@ -202,7 +202,7 @@ impl<'a> Person<'a> {
         }
         if let Some(outcome) = &operation.outcome {
             self.awaited = None;
-            self.note(outcome.text());
+            self.note(&outcome.text().plain());
             if matches!(outcome, Outcome::Refused(_)) {
                 self.report("a confirmed change was refused");
             }

@@ -271,7 +271,7 @@ impl<'a> Terminal<'a> {
         later.any(|event| match &event.kind {
             EventKind::OperationEnded { outcome, .. } => matches!(outcome, Outcome::Refused(_)),
             EventKind::OperationDropped(_) => true,
-            other => other.text().contains("has to be confirmed again"),
+            other => other.text().plain().contains("has to be confirmed again"),
         })
     }
 

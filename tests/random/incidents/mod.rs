@@ -24,9 +24,7 @@ use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, World};
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
-use dropscale::worker::{
-    AppState, ClusterSetup, ClusterState, Command, Event, Handle, Setup, start,
-};
+use dropscale::worker::{AppState, ClusterSetup, ClusterState, Command, Handle, Setup, start};
 use tempfile::TempDir;
 
 use super::advice::events::find_repetition;
@@ -349,7 +347,7 @@ async fn a_deleted_droplet_gets_no_later_news() {
     night.change("web002", 25, World::delete_by_hand).await;
 
     let (cluster, _) = overview(&night);
-    let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
+    let texts: Vec<String> = cluster.events.iter().map(|event| event.text().plain()).collect();
     assert!(texts.iter().any(|text| text.contains("web002 may have other work")), "{texts:#?}");
     assert!(!texts.iter().any(|text| text.contains("no longer stands out")), "{texts:#?}");
 }
@@ -366,7 +364,7 @@ async fn the_headline_and_the_event_of_a_scale_up_count_serving_droplets() {
 
     let (cluster, text) = overview(&night);
     assert!(text.contains("web002 is off") && text.contains("Droplets 3 → 4"), "{text}");
-    let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
+    let texts: Vec<String> = cluster.events.iter().map(|event| event.text().plain()).collect();
     let start = "Scale-up started: 3 → 4: web002 is off";
     assert!(texts.iter().any(|text| text.starts_with(start)), "{texts:#?}");
 }

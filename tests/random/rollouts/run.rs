@@ -384,7 +384,9 @@ impl Stage {
         let mut controller = self.controller();
         let end = Box::pin(controller.deploy(deployment, &say, Arc::new(|_| {}), pending())).await;
         if let Some(seen) = &end.observation {
-            self.say(&ReleaseProgress::new(seen, &self.setup.spec, &self.setup.policy).text);
+            self.say(
+                &ReleaseProgress::new(seen, &self.setup.spec, &self.setup.policy).text.plain(),
+            );
         }
         end.result
     }

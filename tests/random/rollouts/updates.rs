@@ -64,10 +64,10 @@ fn draw(seed: u64) -> Shift {
     shift
 }
 
-fn message(outcome: &Outcome) -> &str {
+fn message(outcome: &Outcome) -> String {
     match &outcome.attempts[0].result {
-        Some(Err(ReleaseError::Blocked(text))) => text,
-        _ => "",
+        Some(Err(ReleaseError::Blocked(text))) => text.plain(),
+        _ => String::new(),
     }
 }
 

@@ -390,7 +390,12 @@ fn what_autoscaling_would_do_is_no_event() {
     let day = Day { min: 3, ..Day::new(3, 20.0, 2) }.by(Rule::Cpu, Driver::Service);
     let end = moments(&day, true).0.pop().unwrap();
 
-    assert!(end.0.clusters[0].events.iter().any(|event| event.text().contains("would scale down")));
+    assert!(
+        end.0.clusters[0]
+            .events
+            .iter()
+            .any(|event| event.text().plain().contains("would scale down"))
+    );
     end.screen("e").expect_absent("would scale down");
 }
 

@@ -300,7 +300,7 @@ fn the_newest_event_knows_that_errors_have_returned() {
     let errors = Kind::UsualErrors(0.3);
     let day = site(19).with(Trouble::between(errors, 1, 9)).with(Trouble::since(errors, 15));
     let end = end_without_scaling(&day);
-    let texts = end.0.clusters[0].events.iter().map(dropscale::worker::Event::text);
+    let texts = end.0.clusters[0].events.iter().map(|event| event.text().plain());
     let about_errors: Vec<String> = texts.filter(|text| text.contains("server errors")).collect();
     assert!(about_errors.len() == 3 && about_errors[2].contains("30.0%"), "{about_errors:?}");
 }

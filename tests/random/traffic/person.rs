@@ -97,7 +97,7 @@ fn a_droplet_that_still_fails_when_it_is_put_back_is_named_again_and_costs_no_go
         assert!(detached.outcome.as_ref().unwrap().is_done(), "{detached:?}");
         sleep_until(started_at + MINUTE * PUT_BACK_AT).await;
         let attached = Box::pin(controller.request(Change::Attach(id))).await.unwrap();
-        assert!(attached.outcome.unwrap().text().starts_with("server errors rose"));
+        assert!(attached.outcome.unwrap().text().plain().starts_with("server errors rose"));
 
         sleep_until(started_at + MINUTE * (PUT_BACK_AT + 12)).await;
         let cause = CommandOutputs::cause_in(&state.borrow()).map(str::to_owned);

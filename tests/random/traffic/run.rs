@@ -170,7 +170,7 @@ impl Stage {
                 EventKind::Finding { level, text, .. } => Some(Statement {
                     minute: minute_of(event.at),
                     level: *level,
-                    text: text.clone(),
+                    text: text.plain(),
                 }),
                 _ => None,
             });

@@ -77,6 +77,7 @@ pub const LAWS: [Law; 4] = [
 fn success_needs_a_new_check(day: &Day, facts: &Facts) -> Result<(), String> {
     let makes_claim = matches!(day.wish, Wish::Up | Wish::Attach | Wish::PowerOn | Wish::Reboot);
     let Some(Outcome::Done(text)) = &facts.outcome else { return Ok(()) };
+    let text = text.plain();
     if !makes_claim {
         return Ok(());
     }

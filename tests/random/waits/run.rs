@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{DropletId, Metric, Nonce};
+use dropscale::cluster::{DropletId, Metric, Nonce, ToAdvice};
 use dropscale::io::hook::Processes;
 use dropscale::model::release::Deployment;
 use dropscale::scaling::Phase;
@@ -178,15 +178,15 @@ async fn run_command(wish: Wish, bench: &Bench, subject: DropletId) -> Outcome {
             let rollback = bench.request("--undo").await;
             let release = controller.deploy(&rollback, &|_| {}, Arc::new(|_| {}), pending());
             return match Box::pin(release).await.result {
-                Ok(()) => Outcome::Done(String::new()),
-                Err(ReleaseError::Refused(refusal)) => Outcome::Refused(refusal.to_string()),
-                Err(error) => Outcome::Failed(format!("{error:?}")),
+                Ok(()) => Outcome::Done("".into()),
+                Err(ReleaseError::Refused(refusal)) => Outcome::Refused(refusal.to_advice().into()),
+                Err(error) => Outcome::Failed(format!("{error:?}").into()),
             };
         }
     };
     match Box::pin(controller.request(change)).await {
         Some(operation) => operation.outcome.unwrap(),
-        None => Outcome::Refused("no operation has started".to_owned()),
+        None => Outcome::Refused("no operation has started".into()),
     }
 }
 

@@ -258,7 +258,7 @@ async fn a_single_round_of_autoscaling_still_finishes_its_clones_and_reports_the
         let addition = addition.unwrap();
         let outcome = addition.outcome.unwrap();
         assert_eq!(addition.kind.key(), "up");
-        assert!(outcome.is_done() && outcome.text().contains("web003"), "{outcome:?}");
+        assert!(outcome.is_done() && outcome.text().plain().contains("web003"), "{outcome:?}");
         bench.assert_addition_is_finished(&format!("{moment:?}"));
     }
 }

@@ -245,7 +245,7 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
             assert!(exists, "seed {seed}, droplet {id}: {:#?}", state(&service).events);
         }
         assert!(
-            matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("was not healthy")),
+            matches!(&outcome, Some(Outcome::Failed(text)) if text.plain().contains("was not healthy")),
             "seed {seed}: {outcome:?}"
         );
     }
@@ -265,7 +265,7 @@ async fn autoscaling_never_replaces_the_clone_that_a_remedy_waits_for() {
 
         let outcome = bench.by_command(change).await;
         assert!(
-            matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("was not healthy")),
+            matches!(&outcome, Some(Outcome::Failed(text)) if text.plain().contains("was not healthy")),
             "{remedy:?}: {outcome:?}"
         );
     }
@@ -283,7 +283,7 @@ async fn a_droplet_that_is_taken_out_during_the_wait_without_the_lock_is_no_succ
     };
     let (outcome, ()) = tokio::join!(bench.by_command(change), colleague);
     assert!(
-        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("taken out")),
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.plain().contains("taken out")),
         "{outcome:?}"
     );
 }
@@ -298,7 +298,7 @@ async fn a_late_good_result_does_not_hide_that_the_droplet_was_taken_out_again()
     };
     let (outcome, ()) = tokio::join!(bench.by_command(change), colleague);
     assert!(
-        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("taken out")),
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.plain().contains("taken out")),
         "{outcome:?}"
     );
 }

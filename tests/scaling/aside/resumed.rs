@@ -122,5 +122,5 @@ async fn a_single_round_attaches_the_earlier_clone_for_which_it_has_stepped_asid
     // The round leaves its own clone to the next one, because that creation is slow.
     assert_eq!(bench.clones().pop().unwrap().status, "new");
     let outcome = addition.unwrap().outcome.unwrap();
-    assert!(outcome.text().contains(&earlier), "{outcome:?}");
+    assert!(outcome.text().plain().contains(&earlier), "{outcome:?}");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use dropscale::cloud::Clock;
-use dropscale::cluster::{Lock, Metric, Nonce};
+use dropscale::cluster::{Lock, Metric, Nonce, ToAdvice};
 use dropscale::scaling::Change;
 use dropscale::scaling::{Deployment, PlanOptions};
 use dropscale::simulator::{Flaw, LastingFault, World};
@@ -62,7 +62,12 @@ impl Bench {
     async fn plan_of_rollback(&self) -> String {
         let change = dropscale::scaling::Change::Deploy(self.request("--undo").await);
         let options = PlanOptions { own: None, force: true };
-        change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap().text.to_string()
+        change
+            .plan(&self.look().await, &self.spec, &self.policy, options)
+            .unwrap()
+            .text
+            .to_advice()
+            .plain()
     }
 
     fn is_canary_attached(&self) -> bool {

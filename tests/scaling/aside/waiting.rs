@@ -42,7 +42,7 @@ async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a
         sleep(MINUTE * 7).await;
 
         let events = state(&laptop).events;
-        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let has_asked = events.iter().any(|it| it.kind.text().plain().contains("confirmed again"));
         assert_eq!((has_asked, bench.is_suspect_out()), (asks_again, !asks_again), "{events:#?}");
     }
 }
@@ -71,7 +71,7 @@ async fn a_waiting_replacement_is_asked_about_again_only_if_it_has_lost_the_room
         sleep(MINUTE * 10).await;
 
         let events = state(&laptop).events;
-        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let has_asked = events.iter().any(|it| it.kind.text().plain().contains("confirmed again"));
         let is_left = bench.world.with(|world| world.droplets().any(|it| it.id == old.0));
         assert_eq!((has_asked, is_left), (had_room, had_room), "{events:#?}");
     }

@@ -111,14 +111,14 @@ pub fn watch_for(phase: Phase) -> (Reporter, impl Future<Output = ()>) {
     (Arc::new(move |state| _ = sender.send_replace(state.current().map(|it| it.phase))), started)
 }
 
-pub fn text(operation: &OperationState) -> &str {
-    operation.outcome.as_ref().map_or("", Outcome::text)
+pub fn text(operation: &OperationState) -> String {
+    operation.outcome.as_ref().map(Outcome::text).unwrap_or_default().plain()
 }
 
 #[track_caller]
 pub fn assert_failed(operation: &OperationState, part: &str) {
     assert!(
-        matches!(&operation.outcome, Some(Outcome::Failed(text)) if text.contains(part)),
+        matches!(&operation.outcome, Some(Outcome::Failed(text)) if text.plain().contains(part)),
         "{}",
         text(operation)
     );
@@ -190,7 +190,7 @@ async fn a_healthy_droplet_that_the_minimum_needs_is_refused_with_the_way_to_mak
                    `dropscale up`, or lower the minimum with `dropscale limits`";
     assert_eq!(
         bench.reboot("web001", PowerCycle).await.outcome,
-        Some(Outcome::Refused(refusal.to_owned()))
+        Some(Outcome::Refused(refusal.into()))
     );
     assert_eq!(bench.mutations(), [""; 0]);
     bench.up().await;

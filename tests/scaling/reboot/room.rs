@@ -70,7 +70,10 @@ impl Bench {
 
 #[track_caller]
 fn assert_stopped(end: &Result<(), ReleaseError>, text: &str) {
-    assert!(matches!(end, Err(ReleaseError::Blocked(why)) if why.contains(text)), "{end:?}");
+    assert!(
+        matches!(end, Err(ReleaseError::Blocked(why)) if why.plain().contains(text)),
+        "{end:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -234,7 +237,7 @@ async fn a_scale_down_that_was_decided_before_the_series_is_refused() {
 
     let state = bench.controller().run(removal, Arc::new(|_| {}), std::future::pending()).await;
     assert!(
-        matches!(state.outcome, Some(Outcome::Refused(text)) if text.contains("nothing scales down"))
+        matches!(state.outcome, Some(Outcome::Refused(text)) if text.plain().contains("nothing scales down"))
     );
     assert_eq!(bench.count(), 3);
     assert!(bench.down().await.outcome.unwrap().is_done(), "a person may still scale down");

@@ -95,7 +95,7 @@ async fn overload_stops_the_series_if_no_scale_up_comes() {
         bench.configure().max = 9;
         let (series, end) = reboot_in_surge(&bench).await;
         assert!(
-            matches!(&end, Err(ReleaseError::Blocked(text)) if text.contains(why)),
+            matches!(&end, Err(ReleaseError::Blocked(text)) if text.plain().contains(why)),
             "{why}: {end:?}"
         );
         assert_eq!((bench.reboots().len(), series.waiting.len()), (1, 2));

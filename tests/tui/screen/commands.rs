@@ -203,7 +203,7 @@ fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version
     screen.update_observation(|observation| observation.release = Some(release.clone()));
     screen.update(|state| {
         let errors = FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
-        let command = Some("dropscale rollback --from 902".to_owned());
+        let command = Some(dropscale::util::advice::dropscale("rollback --from 902"));
         evaluation(&mut state.clusters[0]).findings =
             vec![Finding { command, ..Finding::for_cluster(errors) }].into();
     });

@@ -284,7 +284,7 @@ fn a_stuck_droplet_is_called_so_and_has_one_row_in_the_headline() {
         find_again(cluster);
 
         let operation = Arc::make_mut(cluster.operation.as_mut().unwrap());
-        operation.outcome = Some(Outcome::Failed("cannot delete web003".to_owned()));
+        operation.outcome = Some(Outcome::Failed("cannot delete web003".into()));
         operation.ended_at = Some(ended_at);
     });
 
@@ -298,7 +298,7 @@ fn the_end_of_errors_is_not_the_newest_event_once_they_are_back() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.update(|state| {
         let text = "server errors are rare again".to_owned();
-        let kind = EventKind::FindingResolved { droplet: None, text };
+        let kind = EventKind::FindingResolved { droplet: None, text: text.into() };
         state.clusters[0].events = Arc::new(vec![Event::new(0, fixtures::now(), kind)]);
     });
     screen.expect("rare again");

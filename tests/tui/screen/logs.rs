@@ -105,7 +105,7 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
     screen.update(|state| {
         let kind = EventKind::FindingResolved {
             droplet: Some(clone(2)),
-            text: "fails its health check".to_owned(),
+            text: "fails its health check".into(),
         };
         state.clusters[0].events = Arc::new(vec![dropscale::worker::Event::new(1, at, kind)]);
     });

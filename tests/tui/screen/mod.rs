@@ -369,7 +369,7 @@ fn the_events_of_the_overview_leave_a_lasting_harm_to_the_headline() {
         let kind = EventKind::Finding {
             level: dropscale::model::findings::Level::Warning,
             droplet: None,
-            text,
+            text: text.into(),
         };
         let event = dropscale::worker::Event::new(99, fixtures::now(), kind);
         Arc::make_mut(&mut state.clusters[0].events).push(event);

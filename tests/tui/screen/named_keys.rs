@@ -310,7 +310,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
         let kind = EventKind::OperationEnded {
             kind: Kind::Detach,
             droplet: Some(clone(2)),
-            outcome: Outcome::Done("web002 no longer gets requests".to_owned()),
+            outcome: Outcome::Done("web002 no longer gets requests".into()),
         };
         let at = fixtures::now() - Duration::from_secs(50 * 3600);
         state.clusters[0].events = Arc::new(vec![dropscale::worker::Event::new(0, at, kind)]);

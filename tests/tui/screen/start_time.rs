@@ -73,7 +73,10 @@ impl Terminal {
     }
 
     async fn until_event(&mut self, text: &str) {
-        self.until(|cluster| cluster.events.iter().any(|event| event.text().contains(text))).await;
+        self.until(|cluster| {
+            cluster.events.iter().any(|event| event.text().plain().contains(text))
+        })
+        .await;
     }
 }
 
@@ -255,7 +258,10 @@ async fn a_deletion_is_one_event() {
     terminal.until_event("web002 was removed").await;
     sleep(SECOND * 30).await;
     let events = terminal.cluster().events;
-    assert!(events.iter().all(|event| !event.text().contains("was deleted")), "{events:#?}");
+    assert!(
+        events.iter().all(|event| !event.text().plain().contains("was deleted")),
+        "{events:#?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

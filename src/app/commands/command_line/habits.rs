@@ -180,7 +180,7 @@ pub fn add_tip(mut error: clap::Error, words: &[String]) -> clap::Error {
     for guess in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg, ContextKind::Usage] {
         error.remove(guess);
     }
-    let tip = format!("you probably mean `{}`", advice::command(meant));
+    let tip = format!("you probably mean `{}`", advice::command(meant).plain());
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     error
 }

@@ -11,16 +11,13 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{Change, Operation, Plan, Shortage};
 use crate::control::worker::{Controller, Evaluation};
-use crate::model::cluster::{Member, Role};
+use crate::model::cluster::{Member, Role, ToAdvice, advise};
 use crate::model::policy::Refusal;
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const DETACH: &str = "Detach";
-
-const FOR_QUEUE_WORKERS: &str = "A queue worker takes jobs for as long as it runs, so build new \
-                                 versions on another droplet, and release them with `dropscale \
-                                 deploy NAME`";
 
 pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
@@ -34,7 +31,13 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
         && member.role == Role::Base
         && !session.spec().has_load_balancer()
     {
-        return Err(Failure::new(Exit::Refused, format!("{refusal}. {FOR_QUEUE_WORKERS}")));
+        let text = advise!(
+            "{}. A queue worker takes jobs for as long as it runs, so build new versions on \
+             another droplet, and release them with {}",
+            refusal,
+            dropscale("deploy NAME")
+        );
+        return Err(Failure::new(Exit::Refused, text));
     }
 
     // If autoscaling is adding clones already, none has to be offered.
@@ -80,7 +83,7 @@ fn offer(
     member: &Member,
     console: Console,
 ) -> Result<bool, Failure> {
-    let reason = safe(&capitalize(&shortage.reason.to_string()), console.style);
+    let reason = safe(&capitalize(&shortage.reason.to_advice().plain()), console.style);
     console.print(&console.style.wrap(&format!("{reason}.\n")))?;
     console.print(&text::plan(addition, console.style))?;
 
@@ -93,18 +96,18 @@ fn offer(
 fn refuse(shortage: &Shortage, obstacle: Option<Refusal>, evaluation: &Evaluation) -> Failure {
     let observation = &evaluation.observation;
     let way_out = match obstacle {
-        None => shortage.advice().to_string(),
+        None => shortage.advice(),
         Some(Refusal::AtMaximum { .. }) => {
             // The extra droplet leaves room for the canary of the release that usually follows.
             let max = observation.count() + shortage.clones + 1;
-            format!(
-                "The maximum leaves no room for a clone in its place, so first run `dropscale \
-                 limits --max {max} --until 6h`"
+            advise!(
+                "The maximum leaves no room for a clone in its place, so first run {}",
+                dropscale(format!("limits --max {max} --until 6h"))
             )
         }
-        Some(other) => format!("No clone can take its place: {}", other.explain(observation)),
+        Some(other) => advise!("No clone can take its place: {}", other.explain(observation)),
     };
-    Failure::new(Exit::Refused, format!("{}. {way_out}", shortage.reason))
+    Failure::new(Exit::Refused, advise!("{}. {}", shortage.reason, way_out))
 }
 
 async fn add_and_detach(
@@ -121,10 +124,10 @@ async fn add_and_detach(
     let added = operator.scale(Operation::requested(addition.change.clone()), evaluation).await?;
     if !is_done(&added) || operator.signals.was_received {
         let exit = if is_done(&added) { Exit::Failed } else { operator.exit_code(&added) };
-        let text = format!("{}. {} still gets requests", outcome(&added), member.droplet.name);
-        return Err(Failure::new(exit, safe(&text, console.style)));
+        let text = advise!("{}. {} still gets requests", outcome(&added), member.droplet.name);
+        return Err(Failure::new(exit, text.map_words(|words| safe(words, console.style))));
     }
-    operator.say(outcome(&added));
+    operator.say(&outcome(&added));
     console.board(|board| board.begin(DETACH, member.droplet.name.clone(), None));
 
     let detachment = Operation::requested(Change::Detach(member.droplet.id));

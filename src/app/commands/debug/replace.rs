@@ -16,7 +16,7 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{NotReplaced, Outcome, Plan, ReplacementPlan};
 use crate::control::worker::{Driver, Evaluation, Replacement};
-use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
+use crate::model::cluster::{Droplet, DropletId, Role, advise};
 use crate::util::advice;
 
 #[derive(Debug, Clone, Args)]
@@ -90,10 +90,11 @@ fn plan(
 /// Refuses to let a script delete a detached clone, because somebody may be examining it.
 fn refuse_without_person(plan: &ReplacementPlan, clone: &Droplet) -> Failure {
     let command = advice::command(["replace", &clone.id.to_string()]);
-    let text = format!(
-        "{}, because it was taken out. To delete it anyway, run `{command}` in a terminal, and \
-         answer its questions",
-        plan.refusal_of_protection()
+    let text = advise!(
+        "{}, because it was taken out. To delete it anyway, run {} in a terminal, and answer its \
+         questions",
+        plan.refusal_of_protection(),
+        command
     );
     Failure::new(Exit::Refused, text)
 }
@@ -121,14 +122,13 @@ fn report(
     let observation = operator.observation();
     let state = replacement.describe(observation.as_deref());
     let message = match failure.and_then(|failure| failure.message) {
-        Some(failure) => operator.message(&failure).and(state),
+        Some(failure) => failure.and(&state),
         None => match operator.describe_unknown_errors() {
             Some(sentence) => state.and(sentence),
             None => state,
         },
     };
-    let mut message = message.map(|text| session.command_flags.complete(text));
-    let text = message.to_string();
+    let mut message = message.map(|text| session.command_flags.add_to(text));
 
     if console.is_live() {
         // The last step has succeeded, although the replacement has not.
@@ -140,7 +140,7 @@ fn report(
             Exit::Refused => StepEnd::Incomplete,
             _ => steps::end_of(None),
         };
-        message.headline = start_sentence(&message.headline, observation.as_deref());
+        message.headline = message.headline.clone().into_sentence(observation.as_deref());
         console.conclude(end, &message, &[])?;
         return Ok(exit);
     }
@@ -150,7 +150,7 @@ fn report(
     let document = || {
         json!({
             "success": exit == Exit::Done,
-            "msg": text,
+            "msg": message,
             "server_errors": operator.server_errors.word(),
             "added": replacement.added.as_ref().map(identify),
             "removed": removed.map(identify),
@@ -158,9 +158,9 @@ fn report(
         })
     };
     let outcome = match exit {
-        Exit::Done => Outcome::Done(text.clone()),
-        Exit::Refused => Outcome::Refused(text.clone()),
-        _ => Outcome::Failed(text.clone()),
+        Exit::Done => Outcome::Done(message.clone()),
+        Exit::Refused => Outcome::Refused(message.clone()),
+        _ => Outcome::Failed(message.clone()),
     };
     console.show(document, || scale::outcome_line(&outcome, console.style))?;
     Ok(exit)

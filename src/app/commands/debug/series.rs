@@ -11,7 +11,7 @@ use crate::app::program::session::Session;
 use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, after_addition};
 use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
-use crate::model::cluster::{DropletId, Member, Observation};
+use crate::model::cluster::{Advice, DropletId, Member, Observation, ToAdvice};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
@@ -37,12 +37,12 @@ pub fn find_overload(
 }
 
 /// Warns if taking a batch out of service would strain the rest, judging by the learned limit.
-pub fn limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
+pub fn limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Advice> {
     let assessment = &evaluation.assessment;
     let warning = batches
         .iter()
         .find_map(|batch| assessment.limit_warning(batch, &evaluation.observation))?;
-    Some(warning.to_string())
+    Some(warning.to_advice())
 }
 
 /// The clones that a series needs before it starts.
@@ -70,7 +70,7 @@ impl Offer {
         let missing = |batch: &Vec<DropletId>| below_minimum(batch, &evaluation.observation, min);
         let for_minimum = batches.iter().map(missing).max()?;
         let (reason, clones) = match find_overload(batches, evaluation, session) {
-            Some(overload) => (overload.reason(), overload.clones.max(for_minimum)),
+            Some(overload) => (overload.reason().plain(), overload.clones.max(for_minimum)),
             None if for_minimum > 0 => {
                 (format!("fewer droplets than the minimum of {min} would serve"), for_minimum)
             }

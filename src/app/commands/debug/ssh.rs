@@ -10,7 +10,8 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::io::ssh::{SshError, check_running};
-use crate::model::cluster::{Droplet, Outliers};
+use crate::model::cluster::{Droplet, Outliers, advise};
+use crate::util::advice::dropscale;
 use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
@@ -92,7 +93,10 @@ async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<
     let outliers = Outliers::of(&observation, subject.policy());
     let mut members = outliers.sickest_first(&observation.members).into_iter();
     let Some(member) = members.find(|member| check_running(&member.droplet).is_ok()) else {
-        return Err(Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"));
+        return Err(Failure::new(
+            Exit::Failed,
+            advise!("no droplet is running. See {}", dropscale("status")),
+        ));
     };
 
     let name = escape(&member.droplet.name);

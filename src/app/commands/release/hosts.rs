@@ -20,10 +20,11 @@ use crate::control::next::{Attempts, Goal, Next, Situation, has_open_outcome, ne
 use crate::control::worker::{Driver, DriverError};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
-    Droplet, GroupId, Health, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag,
-    TagValue, is_unknown_tag, owning_cluster, short_list,
+    Advice, Droplet, GroupId, Health, Manager, Member, Observation, Problem, Resources, Role,
+    Stage, Tag, TagValue, advise, is_unknown_tag, owning_cluster, short_list,
 };
 use crate::model::policy::Refusal;
+use crate::util::advice::dropscale;
 use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
@@ -108,10 +109,10 @@ async fn read(
     };
 
     if let Some(lock) = observation.lock() {
-        console.warn(&format!(
-            "{}. Pass --wait to wait for it",
-            Refusal::of_lock(lock, observation.at)
-        ));
+        console.warn(
+            &advise!("{}. Pass --wait to wait for it", Refusal::of_lock(lock, observation.at))
+                .plain(),
+        );
     }
     Ok(observation)
 }
@@ -122,14 +123,14 @@ async fn wait_for_cluster(
 ) -> Result<Arc<Observation>, Failure> {
     let first = Arc::new(session.observer().read().await?);
     let mut controller = session.controller();
-    let say = |text: &str| console.note(&safe(text, console.style));
+    let say = |text: &Advice| console.note(&safe(&text.plain(), console.style));
     let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
     let mut driver = driver.with_observation(Some(Arc::clone(&first)));
 
     let (result, _operations) = driver.pursue(&Goal::Idle).await;
     result.map_err(|error| match error {
         DriverError::Unauthorized(error) => error.into(),
-        DriverError::GaveUp(why) => Failure::new(Exit::Failed, format!("giving up: {why}")),
+        DriverError::GaveUp(why) => Failure::new(Exit::Failed, advise!("giving up: {}", why)),
         _ => Failure::new(Exit::Failed, "stopped"),
     })?;
     Ok(driver.observation.unwrap_or(first))
@@ -161,7 +162,7 @@ async fn read_group(
         let kind = discriminant(delay);
         if reported_kind != Some(kind) {
             reported_kind = Some(kind);
-            console.note(&safe(&answer.describe(situation), console.style));
+            console.note(&safe(&answer.describe(situation).plain(), console.style));
         }
         let interval = observation.refresh_interval(spec.timing.step_poll * 2);
         attempts.record_wait(&answer, interval);
@@ -215,11 +216,14 @@ async fn choose<'a>(
 
     let names = short_list(&pending, |member| escape(&member.droplet.name));
     let is_under_way = observation.lock().is_some() || has_open_outcome(observation);
-    let advice =
-        if is_under_way { "Pass --wait" } else { "Run `dropscale doctor --fix` to finish that" };
+    let advice = if is_under_way {
+        "Pass --wait".into()
+    } else {
+        advise!("Run {} to finish that", dropscale("doctor --fix"))
+    };
     Err(Failure::new(
         Exit::Refused,
-        format!("the list would be incomplete while clones are being added ({names}). {advice}"),
+        advise!("the list would be incomplete while clones are being added ({names}). {}", advice),
     ))
 }
 

@@ -9,7 +9,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{CountedDroplets, OperationState, Outcome};
 use crate::control::worker::{Controller, Evaluation};
-use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation};
+use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation, advise};
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
 use crate::util::amount::plural;
@@ -118,8 +118,8 @@ pub async fn require(
     if let Some(observation) = operator.observation()
         && clones.iter().any(|id| observation.arrival(*id) != Arrival::Complete)
     {
-        let text = format!("{}, but {}", outcome(state), describe_shortfall(&observation));
-        state.outcome = Some(Outcome::Failed(text));
+        let text = advise!("{}, but {}", outcome(state), describe_shortfall(&observation));
+        state.outcome = Some(Outcome::Failed(text.into()));
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::control::worker::{Autoscaling, Controller, Evaluation};
+use crate::model::cluster::advise;
 use crate::model::policy::Refusal;
 
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
@@ -111,6 +112,8 @@ fn describe(result: &AutoResult, console: Console) -> String {
         AutoResult::Planned(plan) => {
             text::plan(plan, console.style) + &text::requests(&plan.requests, console.style)
         }
-        AutoResult::Refused(refusal) => console.style.wrap(&format!("refused: {refusal}\n")),
+        AutoResult::Refused(refusal) => {
+            console.style.wrap(&advise!("refused: {}\n", refusal).plain())
+        }
     }
 }

@@ -25,7 +25,7 @@ use crate::control::backtest::savings::{assumed_policy, mean_price};
 use crate::control::backtest::{Bottlenecks, ReplayOutcome, Traffic, chart};
 use crate::control::observe::{PastLoad, PastTraffic, read_traffic};
 use crate::io::trace::{self, Trace, TraceOptions, TraceSource, TraceUnit};
-use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration};
+use crate::model::cluster::{Metric, Observation, Price, Sample, Series, advise, format_duration};
 use crate::model::policy::{
     ForecastMode, Past, Policy, Refusal, capped_cpu_targets, diagnose, format_rate,
 };
@@ -317,7 +317,9 @@ async fn read_droplets(
         }
         Err(failure) => {
             let error = failure.message.unwrap_or_default();
-            console.warn(&format!("cannot read the price and the capacity of a droplet: {error}"));
+            console.warn(
+                &advise!("cannot read the price and the capacity of a droplet: {}", error).plain(),
+            );
             (None, Measured::default())
         }
     }

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::pause::report;
-use super::scale::{CONFIRMED, Preview, add_command_flags, result};
+use super::scale::{CONFIRMED, Preview, add_command_flags, completed_result};
 use crate::app::commands::find::note_meaning;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::text::next_limits;
@@ -91,10 +91,8 @@ async fn apply(
 
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
     let state = operator.run(Operation::requested(change), &observation.into()).await?;
-    console.show(
-        || json::operation(&state),
-        || session.command_flags.complete(&result(&state, console.style)),
-    )?;
+    console
+        .show(|| json::operation(&state), || completed_result(&state, session, console.style))?;
     Ok(operator.exit_code(&state))
 }
 
@@ -151,8 +149,8 @@ fn describe_learned(limit: &LearnedLimit, session: &Session) -> String {
     if let Some(reason) = reason_to_ignore(session) {
         let _ = writeln!(text, "This machine ignores it, because the cluster has {reason}.");
     }
-    text.push_str("To erase it, run `dropscale limits --forget`.\n");
-    session.command_flags.complete(&text)
+    let forget = session.command_flags.command("limits --forget");
+    format!("{text}To erase it, run `{forget}`.\n")
 }
 
 fn learned_document(limit: &LearnedLimit, session: &Session) -> Value {

@@ -22,8 +22,11 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DropletId, Observation, Role, format_duration, start_sentence};
+use crate::model::cluster::{
+    Advice, DropletId, Message, Observation, Role, ToAdvice, advise, format_duration,
+};
 use crate::model::policy::{Assessment, Policy, Refusal, Warning};
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 /// How often `scale` waits for others' clones: once for a new one, and once for its substitute.
@@ -163,7 +166,7 @@ pub struct Preview {
     pub text: String,
     pub document: Value,
     pub requests: Vec<ApiRequest>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Advice>,
 }
 
 /// Runs an operation of this kind on the named droplet, or on one that it chooses.
@@ -198,8 +201,9 @@ fn find_droplet(kind: Kind, name: &str, observation: &Observation) -> Result<Dro
     match name.parse() {
         Ok(count) if kind == Kind::Down && (1..=observation.count()).contains(&count) => {
             let clones = plural(count, "clone");
-            let text = format!(
-                "no droplet is named {name:?}. To remove {clones}, run `dropscale scale -{count}`"
+            let text = advise!(
+                "no droplet is named {name:?}. To remove {clones}, run {}",
+                dropscale(format!("scale -{count}"))
             );
             Err(Failure::new(failure.exit, text))
         }
@@ -215,7 +219,7 @@ pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Resul
     let change = Change::AttachAll;
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     if let Err(refusal @ Refusal::NothingToAttach) = plan {
-        return super::pause::report(&refusal.to_string(), console);
+        return super::pause::report(&refusal.to_advice().plain(), console);
     }
     scale(&change, Consent::of_yes(yes), &evaluation, controller, session, console).await
 }
@@ -329,7 +333,7 @@ fn check_limits(
         return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, evaluation));
     }
     if let Some(problem) = wanted.broken_limit(current, policy) {
-        let text = format!("{problem}. `dropscale limits` changes the limits for a while");
+        let text = advise!("{problem}. {} changes the limits for a while", dropscale("limits"));
         return Err(Failure::new(Exit::Refused, text));
     }
     Ok(())
@@ -467,14 +471,14 @@ fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<Warning> {
 /// Makes the commands that a plan suggests reach the session's cluster.
 pub(crate) fn add_command_flags(plan: &mut Plan, session: &Session) {
     let claims = plan.warnings.0.iter_mut().map(|warning| &mut warning.claim);
-    for text in plan.text.texts_mut().chain(claims) {
-        *text = session.command_flags.complete(text);
+    for text in plan.text.advice_mut().chain(claims) {
+        *text = session.command_flags.add_to(&*text);
     }
 }
 
 /// Returns the failure for a refusal, with the droplets that are its cause.
 pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
-    Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() }
+    Failure { message: Some(refusal.explain(&evaluation.observation).into()), ..refusal.into() }
 }
 
 /// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that
@@ -515,7 +519,7 @@ async fn run_planned(
         operator.note_rise_in_errors(&mut state).await?;
     }
 
-    state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
+    state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_ref()));
     let exit = conclude(state, &operator, session, console)?;
 
     // The retry of earlier operations comes last, so that it delays no clone that visitors need.
@@ -529,21 +533,16 @@ async fn run_planned(
 
 /// Shows the result of a command's last operation, and returns the exit code.
 pub(crate) fn conclude(
-    mut state: OperationState,
+    state: OperationState,
     operator: &Operator<'_>,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let message =
-        operator.message(outcome(&state)).map(|text| session.command_flags.complete(text));
-    if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
-        &mut state.outcome
-    {
-        *text = session.command_flags.complete(text);
-    }
+    let state = with_command_flags(state, session);
     if console.is_live() {
-        let mut message = message.map(|text| text::shorten_names(text, &state.names()));
-        message.headline = start_sentence(&message.headline, operator.observation().as_deref());
+        let mut message = outcome(&state).map(|text| text::shorten_names(text, &state.names()));
+        message.headline =
+            message.headline.clone().into_sentence(operator.observation().as_deref());
         console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
     } else {
         let mut document = json::operation(&state);
@@ -592,7 +591,7 @@ impl Preview {
             OutputFormat::Text => console.print_to(stream, &self.text)?,
             OutputFormat::Json => {
                 for warning in &self.warnings {
-                    console.warn(&safe(warning, console.style));
+                    console.warn(&safe(&warning.plain(), console.style));
                 }
             }
         }
@@ -622,16 +621,28 @@ pub fn is_done(state: &OperationState) -> bool {
     state.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
-pub fn outcome(state: &OperationState) -> &str {
-    state.outcome.as_ref().map_or("it did not end", Outcome::text)
+pub fn outcome(state: &OperationState) -> Message {
+    state.outcome.as_ref().map_or_else(|| "it did not end".into(), |it| it.message().clone())
 }
 
 /// The result of an operation in one line.
 pub fn result(state: &OperationState, style: Style) -> String {
     match &state.outcome {
         Some(outcome) => outcome_line(outcome, style),
-        None => outcome_line(&Outcome::Failed(outcome(state).to_owned()), style),
+        None => outcome_line(&Outcome::Failed(outcome(state)), style),
     }
+}
+
+/// Like [`result`], with the flags that its commands need.
+pub fn completed_result(state: &OperationState, session: &Session, style: Style) -> String {
+    result(&with_command_flags(state.clone(), session), style)
+}
+
+fn with_command_flags(mut state: OperationState, session: &Session) -> OperationState {
+    if let Some(message) = state.outcome.as_mut().map(Outcome::message_mut) {
+        *message = message.clone().map(|text| session.command_flags.add_to(text));
+    }
+    state
 }
 
 pub(crate) fn outcome_line(outcome: &Outcome, style: Style) -> String {
@@ -640,5 +651,5 @@ pub(crate) fn outcome_line(outcome: &Outcome, style: Style) -> String {
         Outcome::Refused(_) => ("refused", Ink::Warning),
         Outcome::Failed(_) => ("failed", Ink::Bad),
     };
-    style.wrap(&format!("{}: {}\n", style.paint(ink, word), safe(outcome.text(), style)))
+    style.wrap(&format!("{}: {}\n", style.paint(ink, word), safe(&outcome.text().plain(), style)))
 }

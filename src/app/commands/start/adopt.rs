@@ -288,7 +288,7 @@ fn list_failures(adoptions: &[Adoption<'_>], style: Style) -> String {
     let mut text = String::new();
     for Adoption { droplet, result } in adoptions {
         let Err(failure) = result else { continue };
-        let reason = failure.message.as_deref().unwrap_or_default();
+        let reason = failure.message.clone().unwrap_or_default().plain();
         let line = safe(&format!("{} ({}): {reason}", droplet.name, droplet.id), style);
         let _ = writeln!(text, "{}: {line}", style.paint(Ink::Bad, "failed"));
     }
@@ -336,8 +336,8 @@ mod tests {
     fn selected(names: &[&str]) -> Result<Vec<u64>, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let observation = observation();
-        let droplets =
-            select(&observation, &spec(), &names).map_err(|failure| failure.message.unwrap())?;
+        let droplets = select(&observation, &spec(), &names)
+            .map_err(|failure| failure.message.unwrap().plain())?;
         Ok(droplets.iter().map(|droplet| droplet.id.0).collect())
     }
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::control::doctor::Survey;
+use crate::model::cluster::advise;
 use crate::model::survey::{Finding, SurveyReport, Topic};
 use crate::util::text::wrap_prose;
 
@@ -27,7 +28,7 @@ pub fn checklist(report: &SurveyReport, style: Style) -> String {
     for note in &report.notes {
         list.add_row("!", Ink::Warning, note.topic.label(), &note.evidence);
         list.add_detail(&note.consequence);
-        list.add_detail(&note.linked_remedy());
+        list.add_detail(&note.linked_remedy().plain());
     }
     for (topic, seen) in &report.passed {
         list.add_row("✓", Ink::Good, topic.label(), seen);
@@ -37,7 +38,7 @@ pub fn checklist(report: &SurveyReport, style: Style) -> String {
             let extent = if topics.contains(topic) { "checked in part" } else { "not checked" };
             list.add_row("?", Ink::Faint, topic.label(), &format!("{extent}: {}", gap.reason));
         }
-        list.add_detail(&format!("{}.", gap.remedy));
+        list.add_detail(&format!("{}.", gap.remedy.plain()));
     }
     list.text
 }
@@ -62,7 +63,7 @@ impl Checklist {
                 label = "";
             }
             self.add_detail(&kind[0].consequence);
-            self.add_detail(&format!("{}.", kind[0].remedy));
+            self.add_detail(&format!("{}.", kind[0].remedy.plain()));
         }
     }
 
@@ -96,8 +97,10 @@ pub fn print_lines(survey: &Survey, console: Console) {
     }
     print_notes(survey, console);
     for gap in &survey.report.gaps {
-        console
-            .note(&safe(&format!("note: {}. {}", gap.describe(name), gap.remedy), console.style));
+        console.note(&safe(
+            &advise!("note: {}. {}", gap.describe(name), gap.remedy).plain(),
+            console.style,
+        ));
     }
 }
 
@@ -109,7 +112,8 @@ pub fn print_notes(survey: &Survey, console: Console) {
 }
 
 fn describe(finding: &Finding, droplet: &str) -> String {
-    format!("{droplet}: {}. {} {}", finding.evidence, finding.consequence, finding.linked_remedy())
+    advise!("{droplet}: {}. {} {}", finding.evidence, finding.consequence, finding.linked_remedy())
+        .plain()
 }
 
 fn with_links(findings: &[Finding]) -> Vec<Value> {

@@ -15,12 +15,12 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
     };
 
     if let Some(refusals) = decision.explain_refusals() {
-        let refusals = style.paint(ink, &safe(&refusals, style));
-        let cause = safe(&explanation.cause, style);
+        let refusals = style.paint(ink, &safe(&refusals.plain(), style));
+        let cause = safe(&explanation.cause.plain(), style);
         return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
 
-    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation), style)))
+    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation).plain(), style)))
 }
 
 /// Gives each droplet its value from the sample that a target decided on, since a mean could

@@ -18,7 +18,8 @@ use crate::config::{Config, Origin};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
+    ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, ToAdvice, elapsed,
+    format_duration,
 };
 use crate::model::findings::{Level, LikelyCause};
 use crate::model::policy::{Policy, Rule};
@@ -224,7 +225,7 @@ pub fn info(
     }
 
     for problem in &observation.problems {
-        text += &finding_line(Level::Warning, &problem.to_string(), style);
+        text += &finding_line(Level::Warning, &problem.to_advice().plain(), style);
     }
     format!("{text}\n{}", configuration(config, token_origin, style))
 }

@@ -5,7 +5,7 @@ use crate::app::program::console::{Style, safe};
 use crate::app::program::json::StatusValues;
 use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
-use crate::model::cluster::Metric;
+use crate::model::cluster::{Advice, Metric, advise};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind, Rank};
 use crate::model::policy::{
     Assessment, CapacityEstimate, Decision, Harm, Refusal, ScalingAction, UnusedForecast,
@@ -41,16 +41,16 @@ pub fn news(values: StatusValues<'_>, style: Style) -> String {
 }
 
 impl News<'_> {
-    fn add(&mut self, rank: Rank, text: &str) {
+    fn add(&mut self, rank: Rank, text: impl Into<Advice>) {
         let text = self.line(text);
         self.items.push(Item { rank, text });
     }
 
-    fn line(&self, text: &str) -> String {
+    fn line(&self, text: impl Into<Advice>) -> String {
         self.style.wrap(&(safe(&self.values.command_flags.complete(text), self.style) + "\n"))
     }
 
-    fn problem_line(&self, level: Level, text: &str) -> String {
+    fn problem_line(&self, level: Level, text: impl Into<Advice>) -> String {
         finding_line(level, &self.values.command_flags.complete(text), self.style)
     }
 
@@ -83,7 +83,7 @@ impl News<'_> {
         let StatusValues { evaluation, spec, .. } = self.values;
         let decision = &evaluation.decision;
         let mut explanation = evaluation.explanation();
-        explanation.cause = self.values.command_flags.complete(&explanation.cause);
+        explanation.cause = self.values.command_flags.add_to(explanation.cause);
         let mut rank = rank_of(decision, self.assessment.harm);
         let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
         let situation = evaluation.situation(spec);
@@ -94,7 +94,7 @@ impl News<'_> {
         let mut others = Vec::new();
         for problem in self.values.problems().iter() {
             let level = problem.level;
-            let line = self.problem_line(level, &problem.message_below_decision().to_string());
+            let line = self.problem_line(level, problem.message_below_decision());
             if continues_decision(problem) {
                 text += &line;
                 if level >= Level::Warning {
@@ -119,7 +119,7 @@ impl News<'_> {
         let release = ReleaseProgress::new(observation, spec, policy);
         // A blocked release is explained by a finding instead.
         if !matches!(release.step, NextStep::Blocked(_)) {
-            self.add(rank, &format!("Release: {}", release.text));
+            self.add(rank, &advise!("Release: {}", release.text));
         }
         self.add(rank, &release.serving());
         if let Some(running) = Rollout::running(observation, spec, policy) {

@@ -4,7 +4,7 @@
 use super::finding_line;
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::scaling::{Plan, PlanLine};
-use crate::model::cluster::short_list;
+use crate::model::cluster::{Advice, ToAdvice, short_list};
 use crate::model::findings::Level;
 
 /// The longest list of names that is shown in full. More would hide the rest of the sentence.
@@ -16,11 +16,11 @@ pub fn plan(plan: &Plan, style: Style) -> String {
         // A terminal omits the plan's remarks, which are for logs and are repeated if they matter.
         text.extend(condense(&plan.text.lines).iter().map(|line| plan_line(line, style)));
     } else {
-        text.extend(plan.text.to_string().lines().map(|line| safe(line, style) + "\n"));
+        text.extend(plan.text.to_advice().plain().lines().map(|line| safe(line, style) + "\n"));
     }
 
     for warning in &plan.warnings.texts() {
-        text += &finding_line(Level::Warning, warning, style);
+        text += &finding_line(Level::Warning, &warning.plain(), style);
     }
     text
 }
@@ -30,17 +30,14 @@ pub fn plan_line(line: &PlanLine, style: Style) -> String {
     let (label, value) = match line {
         PlanLine::Price(value) if style.width.is_some() => ("Price", value),
         PlanLine::Time(value) if style.width.is_some() => ("Time", value),
-        _ => return style.wrap(&safe(&line.to_string(), style)) + "\n",
+        _ => return style.wrap(&safe(&line.to_advice().plain(), style)) + "\n",
     };
     style.wrap_after(&style.paint(Ink::Strong, &format!("  {label:7}")), &safe(value, style)) + "\n"
 }
 
 /// Shortens a long list of these names in the outcome of an operation.
-pub fn shorten_names(text: &str, names: &[&str]) -> String {
-    if names.len() <= MAX_NAMES {
-        return text.to_owned();
-    }
-    text.replace(&names.join(", "), &short_list(names, |name| *name))
+pub fn shorten_names(text: Advice, names: &[&str]) -> Advice {
+    if names.len() > MAX_NAMES { text.with_short_list_of(names) } else { text }
 }
 
 /// Shortens long lists of names, and says only once what happens alike to several droplets.

@@ -33,11 +33,11 @@ use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes};
 use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::ConfiguredHooks;
-use crate::model::cluster::Group;
+use crate::model::cluster::{Group, ToAdvice, advise};
 use crate::tui::{
     self, Appearance, Colors, Options, TerminalSettings, Theme, ThemeChoice, ThemeError, TuiError,
 };
-use crate::util::advice::add_flags;
+
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
 /// How long a running operation may take to end and release its lock when the user quits.
@@ -50,7 +50,7 @@ impl From<TuiError> for Failure {
     fn from(error: TuiError) -> Self {
         let exit =
             if matches!(error, TuiError::NotATerminal { .. }) { Exit::Usage } else { Exit::Failed };
-        Self::new(exit, error.to_string())
+        Self::new(exit, &error)
     }
 }
 
@@ -117,7 +117,7 @@ fn watch_account(
     let Detected { options, appearance } =
         detect(global, Some(&account.config), environment, console)?;
     let options = with_config(&account.config, options);
-    let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+    let command_flags = ClusterFlags::with_cluster(global, None).flags;
 
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup, None);
@@ -160,7 +160,7 @@ fn show_clusters(
     let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;
     let Detected { options, appearance } = detect(global, Some(config), environment, console)?;
     let options = with_config(config, options);
-    let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+    let command_flags = ClusterFlags::with_cluster(global, None).flags;
     let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
         shows_clusters,
@@ -210,9 +210,10 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
     for problem in address.into_iter().chain(team) {
         for cluster in BTreeSet::from([config.selected(), account_index]) {
             // Sending cannot fail, because the queue is still empty.
-            let _ = handle
-                .commands
-                .try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
+            let _ = handle.commands.try_send(Command::ReportConfiguration {
+                cluster,
+                problem: problem.clone().into(),
+            });
         }
     }
 }
@@ -238,7 +239,9 @@ async fn warn_when_autoscaling_starts(
             let warning = unless_hanging("doctl's file".to_owned(), FILE_LIMIT, read).await;
             if let Ok(Some(problem)) = warning {
                 // Sending only fails while the interface is closing.
-                let _ = commands.send(Command::ReportConfiguration { cluster, problem }).await;
+                let _ = commands
+                    .send(Command::ReportConfiguration { cluster, problem: problem.into() })
+                    .await;
             }
         }
 
@@ -296,8 +299,9 @@ fn apply_configuration(
     let mut reloaded = match reloaded {
         Ok(reloaded) => reloaded,
         Err(errors) => {
-            return vec![report(format!(
-                "Keeping the old configuration, because the new one is invalid: {errors}"
+            return vec![report(advise!(
+                "Keeping the old configuration, because the new one is invalid: {}",
+                errors
             ))];
         }
     };
@@ -309,7 +313,7 @@ fn apply_configuration(
     }
     if !needs_restart.is_empty() {
         let settings = needs_restart.join(", ");
-        commands.push(report(format!("Restart dropscale to use the new {settings}")));
+        commands.push(report(advise!("Restart dropscale to use the new {settings}")));
     }
 
     options.send_modify(|options| *options = with_config(&reloaded, options.clone()));
@@ -416,7 +420,7 @@ fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
     let setting =
         config.and_then(|config| config.settings.iter().find(|setting| setting.key == "theme"));
     let origin = setting.map(|setting| setting.origin.clone());
-    ConfigError { origin, text: error.to_string() }.to_string()
+    ConfigError { origin, text: error.to_string().into() }.to_advice().plain()
 }
 
 /// Adds the settings of a configuration that the demo uses as well.
@@ -502,7 +506,7 @@ pub fn show(
         lines.extend(closed.dropped.iter().filter_map(|command| not_sent(command, &before_stop)));
         for line in lines {
             // If this cannot be printed, `status` still reports it.
-            print_error(&safe(&add_flags(&line, &command_flags), style));
+            print_error(&safe(&line.with_flags(&command_flags).plain(), style));
         }
     }
     Ok(match closed.exit.code() {
@@ -599,7 +603,7 @@ mod tests {
         let wrong = options("wrong").unwrap_err();
         assert_eq!(wrong.exit, Exit::Usage);
         let text = wrong.message.unwrap();
-        assert!(text.contains("wrong.toml") && text.contains("line 2"), "{text}");
+        assert!(text.plain().contains("wrong.toml") && text.plain().contains("line 2"), "{text:?}");
         let file = home.path().join("config.toml");
         let cluster = "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \
                        \"web\"\nclone_prefix = \"web\"\nload_balancer = \"lb\"\n";
@@ -627,6 +631,7 @@ mod tests {
                 .unwrap_err()
                 .message
                 .unwrap()
+                .plain()
                 .contains("did you mean \"colour-blind\"?")
         );
     }

@@ -15,7 +15,7 @@ use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
-    FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Work, elapsed,
+    Advice, FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Work, advise, elapsed,
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, Place, ProblemList,
@@ -26,6 +26,7 @@ use crate::model::policy::{
     ScalingAction,
 };
 use crate::model::release::describe_outcome;
+use crate::util::advice::dropscale;
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
 
@@ -67,6 +68,13 @@ pub(super) enum Fact {
     SharedFailure,
 }
 
+/// A notification is read on another machine, so its commands get no flags.
+impl From<Advice> for CurrentAlert {
+    fn from(text: Advice) -> Self {
+        text.plain().into()
+    }
+}
+
 impl From<String> for CurrentAlert {
     fn from(text: String) -> Self {
         Self { text, ..Self::default() }
@@ -74,7 +82,7 @@ impl From<String> for CurrentAlert {
 }
 
 impl CurrentAlert {
-    fn with_cause(text: String, cause: Option<&LikelyCause>) -> Self {
+    fn with_cause(text: Advice, cause: Option<&LikelyCause>) -> Self {
         Self { cause: cause.cloned(), ..text.into() }
     }
 
@@ -82,7 +90,7 @@ impl CurrentAlert {
         let is_after_probe =
             cluster.evaluation.as_ref().is_some_and(|it| it.diagnosis.has_probe_failed());
         let mut alert = if is_after_probe {
-            format!("{}. {AFTER_PROBE}", errors.lasting_text()).into()
+            advise!("{}. {AFTER_PROBE}", errors.lasting_text()).into()
         } else if errors.kind == NoticeKind::Explained {
             Self::with_cause(errors.what.clone(), cluster.cause())
         } else {
@@ -100,7 +108,7 @@ impl CurrentAlert {
 
     pub fn message(&self) -> String {
         match &self.cause {
-            Some(cause) => format!("{}. {}", self.text, cause.text()),
+            Some(cause) => format!("{}. {}", self.text, cause.text().plain()),
             None => self.text.clone(),
         }
     }
@@ -163,7 +171,7 @@ impl CurrentAlerts {
         // A certificate problem lasts for weeks, so it gets reminders. The most urgent problem
         // comes first in the list, and sets their interval.
         for problem in problems.iter().filter(|it| it.kind == NoticeKind::Certificate) {
-            let alert = alerts.append(AlertEvent::CertificateExpiring, &problem.text());
+            let alert = alerts.append(AlertEvent::CertificateExpiring, &problem.text().plain());
             alert.reminder.get_or_insert(if problem.level == Level::Error { DAY } else { DAY * 7 });
         }
         alerts
@@ -280,7 +288,7 @@ impl CurrentAlerts {
         }
         for finding in others.into_iter().flat_map(|problem| &problem.findings) {
             if is_mistake(finding) {
-                let alert = self.append(AlertEvent::CannotScale, &finding.lasting_text());
+                let alert = self.append(AlertEvent::CannotScale, &finding.lasting_text().plain());
                 alert.facts.insert(Fact::Mistake(finding.key()));
             } else if !may_pass(finding, cluster) && !may_be_reboot(finding, cluster) {
                 self.add_finding(finding);
@@ -305,7 +313,7 @@ impl CurrentAlerts {
 
         let Some(observation) = cluster.observation() else { return };
         if notice.kind == NoticeKind::Unconfirmed && !observation.backoffs.is_empty() {
-            let text = format!("{}, and the previous clone has failed. {SEE_HISTORY}", notice.what);
+            let text = advise!("{}, and the previous clone has failed. {SEE_HISTORY}", notice.what);
             self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
             return;
         }
@@ -343,7 +351,8 @@ impl CurrentAlerts {
                 CurrentAlert::with_cause(problem.what.clone(), Some(cause))
             }
             None if problem.solution.is_empty() && diagnosis.has_harm() => {
-                format!("{}. See what fails with `dropscale logs --summary`", problem.what).into()
+                advise!("{}. See what fails with {}", problem.what, dropscale("logs --summary"))
+                    .into()
             }
             _ => problem.text().into(),
         };
@@ -416,19 +425,19 @@ impl CurrentAlerts {
                         continue;
                     }
                     let text = describe_limit(refusal, decision, cluster);
-                    let alert = CurrentAlert::with_cause(text, cluster.cause());
+                    let alert = CurrentAlert::with_cause(text.into(), cluster.cause());
                     self.add(AlertKey::of(AlertEvent::AtMaximum), alert);
                 }
                 // The `NO_HELP` alert already explains why no clone is added.
                 Refusal::MassFailure(_) if self.alerts.contains_key(&NO_HELP) => {}
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
-                    let text = format!("{refusal}. {SEE_HISTORY}");
+                    let text = advise!("{}. {SEE_HISTORY}", refusal);
                     self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
                 }
                 // Missing metrics get their own alert after a delay, even if they block a removal.
                 Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => {}
                 _ if refusal.needs_attention() => {
-                    self.add(CANNOT_SCALE, cluster.explain(refusal).to_string());
+                    self.add(CANNOT_SCALE, cluster.explain(refusal));
                 }
                 _ => {}
             }
@@ -438,7 +447,7 @@ impl CurrentAlerts {
         if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
             && refusal.needs_attention()
         {
-            self.add(CANNOT_SCALE, cluster.explain(&refusal).to_string());
+            self.add(CANNOT_SCALE, cluster.explain(&refusal));
         }
     }
 }
@@ -500,7 +509,7 @@ fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
 }
 
 fn describe_outage(outage: &Problem) -> String {
-    format!("{outage}. Check {STATUS_PAGE}")
+    advise!("{}. Check {STATUS_PAGE}", outage).plain()
 }
 
 /// Returns true for a mistake in the setup that prevents scaling.
@@ -515,7 +524,7 @@ fn describe_limit(refusal: &Refusal, decision: &Decision, cluster: &ClusterState
     if let Some(observation) = cluster.observation()
         && let Some(leavers) = refusal.describe_leavers(observation)
     {
-        return format!("{refusal}: {why}; {leavers}");
+        return advise!("{}: {why}; {leavers}", refusal).plain();
     }
-    format!("{refusal}: {why}")
+    advise!("{}: {why}", refusal).plain()
 }

@@ -10,7 +10,7 @@ use super::machine::Reading;
 use super::{Alert, AlertKey, CANNOT_SCALE, MISSING_METRICS, NO_HELP, SERVER_ERRORS, Subject};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{Health, Work, elapsed, format_duration, round_estimate};
+use crate::model::cluster::{Advice, Health, Work, elapsed, format_duration, round_estimate};
 use crate::model::findings::{
     Finding, NoticeKind, RESOLVED, describe_droplets_now, remind_of_clones,
 };
@@ -103,12 +103,13 @@ pub(super) fn describe_present(alerts: &[(AlertKey, &Alert)], cluster: &ClusterS
         }
     }
     if let Some(observation) = cluster.observation() {
-        facts.extend(describe_droplets_now(findings, observation, &cluster.spec, &cluster.policy));
+        let now = describe_droplets_now(findings, observation, &cluster.spec, &cluster.policy);
+        facts.extend(now.iter().map(Advice::plain));
     }
 
     let mut sentences = vec![format!("{RESOLVED}: {}", facts.join("; "))];
     if alerts.iter().any(|(key, _)| super::is_of_incident(key.event)) {
-        sentences.extend(remind_of_clones(cluster.findings()));
+        sentences.extend(remind_of_clones(cluster.findings()).iter().map(Advice::plain));
     }
     sentences.join(". ")
 }

@@ -164,7 +164,7 @@ impl Alerts {
 
         // An error of the load balancer says more than the fall that it causes.
         let is_news = self.fall.is_some() && observation.errored_balancer().is_none();
-        let text = evaluation.load_text().lost_traffic(&traffic).text();
+        let text = evaluation.load_text().lost_traffic(&traffic).text().plain();
         self.fall =
             Some(Fall { traffic, text, noticed_at: now, further_at: is_news.then_some(now) });
     }

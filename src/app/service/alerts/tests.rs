@@ -5,7 +5,9 @@ use std::ops::Range;
 use super::*;
 use crate::control::worker::Evaluation;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
+use crate::model::cluster::{
+    Droplet, Problem, Release, ReleaseState, Responses, ToAdvice, Version, advise,
+};
 use crate::model::cluster::{Health, Member, Observation};
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::policy::NEWS_INTERVAL;
@@ -277,7 +279,10 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
         let new = alerts.update(&assessed(&state), now() + Duration::from_secs(minute * 60));
         sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
     }
-    assert_eq!(sent, [(5, snapshot.to_string()), (10, format!("{snapshot}; {balancer}"))]);
+    assert_eq!(
+        sent,
+        [(5, snapshot.to_advice().plain()), (10, advise!("{}; {}", snapshot, balancer).plain())]
+    );
 }
 
 /// Returns what is sent over an hour, if the metrics and the whole API fail in these minutes.

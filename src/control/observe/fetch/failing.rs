@@ -145,6 +145,7 @@ fn describe<'a>(
 
 #[cfg(test)]
 mod tests {
+    use crate::model::cluster::ToAdvice;
     use std::cmp::Reverse;
     use std::time::Duration;
 
@@ -182,7 +183,7 @@ mod tests {
         for job in of_droplets.into_iter().chain([of_requests(Span::Recent)]) {
             fail(&mut sources, job, CloudErrorKind::Temporary, START);
         }
-        let text = sources.problem(&observation).unwrap().to_string();
+        let text = sources.problem(&observation).unwrap().to_advice().plain();
         let names = "cannot read metrics of droplet 7, droplet 8 … the load balancer (requests): ";
         assert!(text.starts_with(names) && text.contains("busy"), "{text}");
     }

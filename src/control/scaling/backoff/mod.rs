@@ -6,7 +6,7 @@ mod tags;
 use tags::BaseTags;
 
 use super::droplet::leave::FINISHING;
-use super::result::{Done, DropletResult, HOW_TO_FINISH, OperationError};
+use super::result::{Done, DropletResult, OperationError, how_to_finish};
 use super::run::{BackoffScope, FailedWork, Run, StepResult, lock};
 use super::{Change, Phase};
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, Work};
@@ -25,7 +25,7 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
         && results.iter().all(Result::is_ok)
         && let Some(error) = lock(&run.ignored_error).clone()
     {
-        results.push(Err(error.and(HOW_TO_FINISH)));
+        results.push(Err(error.and(how_to_finish())));
     }
 
     let ending = Ending::of(run, results, &failures, stuck).await;

@@ -11,8 +11,8 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, elapsed, format_duration,
+    Advice, Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
+    Observation, advise, elapsed, format_duration,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 use crate::model::release::WaitingBase;
@@ -41,28 +41,30 @@ pub async fn resume(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     observation: &Observation,
-) -> Result<Option<String>, OperationError> {
+) -> Result<Option<Advice>, OperationError> {
     if let Some(balancer) = &observation.load_balancer
         && balancer.sends_to(droplet)
     {
         work.enter(Phase::Health);
         let results = HealthResults::FromNow;
-        return wait_for_health(work, balancer, droplet, observation, results, Meanwhile::Unlock)
-            .await;
+        let remark =
+            wait_for_health(work, balancer, droplet, observation, results, Meanwhile::Unlock)
+                .await?;
+        return Ok(remark.map(Advice::from));
     }
 
     if let Some(member) = observation.member(droplet.id)
         && observation.may_run_rejected(member)
     {
-        return Ok(Some("it stays outside the load balancer".to_owned()));
+        return Ok(Some("it stays outside the load balancer".into()));
     }
     if let Some(member) = observation.member(droplet.id)
         && let Some(base) = WaitingBase::of(member, observation)
     {
-        return Ok(Some(base.advice().to_owned()));
+        return Ok(Some(base.advice().into()));
     }
     let attach = observation.command_for("attach", droplet);
-    Ok(Some(format!("to put it behind the load balancer, run `{attach}`")))
+    Ok(Some(advise!("to put it behind the load balancer, run {}", attach)))
 }
 
 /// Detaches a clone unless it is needed.

@@ -7,10 +7,9 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Leftover, Meanwhile};
 use crate::io::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, NewDroplet};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed,
+    Droplet, DropletId, DropletStatus, FailureClass, Message, OperationTag, PROTECT_TAG, elapsed,
     format_duration,
 };
-use crate::util::message::Message;
 
 /// Sends the create request once for each size until one is available. Without a response, looks
 /// the droplet up by its pending tag instead of retrying.

@@ -85,7 +85,7 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<Option<CutShort>, Operat
         Ok(true) => return Ok(None),
         // An earlier attempt has already waited for the rest of the usual time.
         Ok(false) => CutShort::TimedOut(usual),
-        Err(stop) => CutShort::Unobserved(stop.text()),
+        Err(stop) => CutShort::Unobserved(stop.text().plain()),
     };
     work.note("it did not shut down in time");
     Ok(Some(cut_short))

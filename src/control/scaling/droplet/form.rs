@@ -7,9 +7,9 @@ use super::health::{HealthResults, wait_for_health};
 use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Done, HOW_TO_FINISH, OperationError};
+use crate::control::scaling::result::{Done, OperationError, how_to_finish};
 use crate::control::scaling::run::{DropletWork, Meanwhile};
-use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, Droplet, DropletId, Member, Observation, advise};
 use crate::model::policy::Refusal;
 
 const UNCHECKED: &str = "without `clone.check`, its health is unknown";
@@ -53,14 +53,15 @@ impl Form {
         work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
-    ) -> Result<Option<String>, OperationError> {
+    ) -> Result<Option<Advice>, OperationError> {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
-            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.into())),
             // Any machine with the token may power a worker on, even one without its SSH key.
             Self::Jobs => {
                 work.enter(Phase::Health);
-                run_check(work, droplet, IfUnrunnable::PassWithoutAccess).await
+                let remark = run_check(work, droplet, IfUnrunnable::PassWithoutAccess).await?;
+                Ok(remark.map(Advice::from))
             }
         }
     }
@@ -108,7 +109,7 @@ impl Form {
                 wait_for_health(work, balancer, droplet, observation, results, Meanwhile::KeepLock)
                     .await
             }
-            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.into())),
             Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await,
         }
     }
@@ -213,15 +214,15 @@ impl Form {
         stop: OperationError,
     ) -> OperationError {
         let remains = match (self, &stop) {
-            (Self::Jobs, _) => format!("is still billed. {HOW_TO_FINISH}"),
+            (Self::Jobs, _) => advise!("is still billed. {}", how_to_finish()),
             (Self::Balancer, OperationError::Failed { .. }) => {
-                format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
+                advise!("has left the load balancer and is still billed. {}", how_to_finish())
             }
-            (Self::Balancer, OperationError::Refused(_) | OperationError::Outdated(_)) => format!(
+            (Self::Balancer, OperationError::Refused(_) | OperationError::Outdated(_)) => advise!(
                 "was being removed. To keep it, power it on, attach it to the load balancer and \
                  remove its tag {tag}. Otherwise delete it"
             ),
         };
-        stop.and(&format!("{name} (droplet {id}) {remains}"))
+        stop.and(advise!("{name} (droplet {id}) {}", remains))
     }
 }

@@ -8,12 +8,12 @@ use super::leave::{FINISHING, KEPT, REMOVED};
 use super::{Form, TaggedClone, balancer, check, creation, deletion, final_logs, prepare};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
+    Done, DropletResult, OperationError, Outdated, ResultText, how_to_finish,
 };
 use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover, Meanwhile};
 use crate::io::cloud::{Cloud, NewDroplet};
 use crate::model::cluster::{
-    Droplet, FailureClass, Member, Observation, OperationTag, Role, UNPREPARED_TAG,
+    Droplet, FailureClass, Member, Observation, OperationTag, Role, UNPREPARED_TAG, advise,
 };
 use crate::model::policy::Refusal;
 
@@ -91,7 +91,7 @@ pub async fn bring_into_service(
     }
     // While the API fails, the state of the droplet is unknown and it cannot be removed.
     if stop.has_class(FailureClass::Api) {
-        return Err(stop.and(HOW_TO_FINISH));
+        return Err(stop.and(how_to_finish()));
     }
 
     match undo_addition(work, clone).await {
@@ -109,7 +109,7 @@ async fn keep_during_mass_failure(
 ) -> DropletResult {
     finish_addition(work, clone).await;
     let why = "most droplets are failing, so the clone may not be at fault";
-    let kept = Done::new(&clone.name, KEPT).and(Some(format!("{}, but {why}", failure.text())));
+    let kept = Done::new(&clone.name, KEPT).and(Some(advise!("{}, but {why}", failure.text())));
 
     // More clones only help against overload. Otherwise a failure is reported, so that its backoff
     // stops further additions.
@@ -304,7 +304,7 @@ pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Dropl
         Err(OperationError::Failed { class, text, cause }) => {
             let start = format!("{} (droplet {}) could not be removed: ", clone.name, clone.id);
             let text = text.after(&start);
-            return Err(OperationError::Failed { class, text, cause }.and(HOW_TO_FINISH));
+            return Err(OperationError::Failed { class, text, cause }.and(how_to_finish()));
         }
     };
     work.set_leftover(None);

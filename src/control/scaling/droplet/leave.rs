@@ -9,15 +9,15 @@ use super::deletion::CutShort;
 use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
+    Done, DropletResult, OperationError, Outdated, ResultText, how_to_finish,
 };
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
-    PROTECT_TAG,
+    PROTECT_TAG, advise,
 };
-use crate::util::advice;
+use crate::util::advice::{self, dropscale};
 
 pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
 /// A later operation removes the clone.
@@ -196,7 +196,7 @@ impl<'a> Removal<'a> {
             if stop.is_refusal() {
                 return form.explain_unfinished(clone, stop);
             }
-            stop.and(&format!(
+            stop.and(format!(
                 "{} could not be put back, so the next scaling operation may still remove it. To \
                  keep it, give it the tag {PROTECT_TAG}: `{}`",
                 clone.name,
@@ -215,9 +215,10 @@ impl<'a> Removal<'a> {
             if outside::protect(work, clone.id).await.is_err() {
                 return Err(explain(stop));
             }
-            end = stop.and(&format!(
-                "{} was kept, but stays detached. To put it back, run `dropscale attach {}`",
-                clone.name, clone.id
+            end = stop.and(advise!(
+                "{} was kept, but stays detached. To put it back, run {}",
+                clone.name,
+                dropscale(format!("attach {}", clone.id))
             ));
         }
 
@@ -258,7 +259,7 @@ impl<'a> Removal<'a> {
             && let OperationError::Refused(refusal) = &stop
             && refusal.needs_clone()
         {
-            return Ok(Done::new(&self.clone.name, KEPT).and(Some(refusal.to_string())));
+            return Ok(Done::new(&self.clone.name, KEPT).and(Some(refusal)));
         }
         Err(stop)
     }
@@ -332,14 +333,17 @@ impl<'a> Removal<'a> {
     async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
         if let Err(lock_lost) = work.check_lock().await {
-            return lock_lost.and(HOW_TO_FINISH);
+            return lock_lost.and(how_to_finish());
         }
 
         if self.is_still_ours(&stop).await {
             let returned = self.return_to_service().await;
             if returned.is_err() {
-                return stop
-                    .and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
+                return stop.and(advise!(
+                    "{} is only partly removed. {}",
+                    clone.name,
+                    how_to_finish()
+                ));
             }
         }
         work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
@@ -348,7 +352,7 @@ impl<'a> Removal<'a> {
         if stop.is_refusal() {
             return stop;
         }
-        stop.and(&format!("{} was not removed", clone.name))
+        stop.and(format!("{} was not removed", clone.name))
     }
 
     /// Returns false if the clone is gone, or if a person has changed it.

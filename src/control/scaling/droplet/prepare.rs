@@ -31,9 +31,10 @@ use crate::control::scaling::run::{DropletWork, Meanwhile, Run, lock};
 use crate::io::cloud::Cloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError};
 use crate::model::cluster::{
-    Droplet, FailureClass, OperationTag, Preparation, UNPREPARED_TAG, format_duration,
+    Droplet, FailureClass, OperationTag, Preparation, UNPREPARED_TAG, advise, format_duration,
     parse_preparation, preparation_tag,
 };
+use crate::util::advice::dropscale;
 
 /// The pauses before each repetition of `clone.prepare`. Together they outlast a temporary fault,
 /// but a hook that always ends its own connection fails after the last one.
@@ -78,7 +79,7 @@ pub async fn prepare(
             stop = stop.and(cause);
         }
         if is_recorded {
-            stop = stop.and("`dropscale history --details` has its output");
+            stop = stop.and(advise!("{} has its output", dropscale("history --details")));
         }
         return Err(stop);
     }

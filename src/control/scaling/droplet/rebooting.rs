@@ -9,7 +9,7 @@ use super::health::HealthResults;
 use super::{Form, power};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
+    Done, DropletResult, OperationError, ResultText, how_to_put_back,
 };
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::model::cluster::{
@@ -57,13 +57,13 @@ pub async fn bring_back(
         Err(stop) if work.is_deleted(droplet.id) => return Err(stop),
         Err(stop) if is_on_but_unhealthy(work, droplet.id, &stop).await => Err(stop),
         Err(stop) if stays_off(work, droplet.id, &stop, comeback).await => {
-            Err(stop.and(&format!("{} stays out of service", droplet.name)))
+            Err(stop.and(format!("{} stays out of service", droplet.name)))
         }
         // Another attempt could help, so the tags stay.
-        Err(stop) => return Err(stop.and(HOW_TO_PUT_BACK)),
+        Err(stop) => return Err(stop.and(how_to_put_back())),
     };
 
-    remove_tags(work, droplet.id).await.map_err(|stop| stop.and(HOW_TO_PUT_BACK))?;
+    remove_tags(work, droplet.id).await.map_err(|stop| stop.and(how_to_put_back()))?;
     result
 }
 

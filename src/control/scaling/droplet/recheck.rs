@@ -12,7 +12,8 @@ use super::outside;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run, lock};
 use crate::io::hook::CloneCall;
-use crate::model::cluster::{Droplet, FailureClass, Member, Observation, Role};
+use crate::model::cluster::{Advice, Droplet, FailureClass, Member, Observation, Role, advise};
+use crate::util::advice::ShellCommand;
 
 /// How long an update gets to take effect after its command has ended, in multiples of `step_poll`.
 const SETTLING_POLLS: u32 = 3;
@@ -28,12 +29,12 @@ pub struct FailingDroplet {
     member: Member,
     /// The tags by which a recovery would put it back.
     tags: &'static [&'static str],
-    attach_command: String,
+    attach_command: ShellCommand,
 }
 
 impl FailingDroplet {
     /// Leaves the droplet outside, as after a failed command. Returns a sentence that says so.
-    async fn keep_outside(&self, run: &Run) -> Result<String, OperationError> {
+    async fn keep_outside(&self, run: &Run) -> Result<Advice, OperationError> {
         let work = &DropletWork { run, index: self.index };
         outside::protect_outside(work, &self.member).await?;
         for tag in self.tags.iter().rev() {
@@ -43,7 +44,7 @@ impl FailingDroplet {
 
         let Self { member, attach_command, .. } = self;
         let name = &member.droplet.name;
-        Ok(format!("{name} stays outside the load balancer until you run `{attach_command}`"))
+        Ok(advise!("{name} stays outside the load balancer until you run {}", attach_command))
     }
 }
 
@@ -61,9 +62,9 @@ pub async fn end_interrupted(run: &Run) -> Option<OperationError> {
         OperationError::failed(FailureClass::Health, "interrupted while `clone.check` was failing");
     for droplet in &failing {
         let name = &droplet.member.droplet.name;
-        failure = failure.and(&match results.next() {
+        failure = failure.and(match results.next() {
             Some(Ok(sentence)) => sentence,
-            _ => format!("The next operation may put {name} back unless you detach it"),
+            _ => advise!("The next operation may put {name} back unless you detach it"),
         });
     }
     Some(failure)
@@ -118,7 +119,7 @@ impl Recheck {
         lock(&work.run.failing_droplets).push(failing.clone());
         let result = match run_check(work, droplet, IfUnrunnable::Fail).await {
             Err(stop) if stop.has_class(FailureClass::Health) => {
-                Err(stop.and(&failing.keep_outside(work.run).await?))
+                Err(stop.and(failing.keep_outside(work.run).await?))
             }
             result => result.map(drop),
         };
@@ -150,7 +151,7 @@ pub async fn after_return(
             let detach = observation.command_for("detach", clone);
             let name = &clone.name;
             return Err(
-                stop.and(&format!("{name} still gets requests. To take it out, run `{detach}`"))
+                stop.and(advise!("{name} still gets requests. To take it out, run {}", detach))
             );
         }
     }

@@ -9,12 +9,13 @@ use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, host_name
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Advice, Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
-    deploying_tag, format_duration, renewing_tag, short_list,
+    advise, deploying_tag, format_duration, renewing_tag, short_list,
 };
-use crate::model::policy::{NotReleased, Refusal};
+use crate::model::policy::{NotReleased, Refusal, Warnings};
 use crate::model::release::{
     Deployment, Effort, NOT_TAKEN, ReleaseStart, Rollout, deploy_command, is_replaceable,
 };
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 impl Deployment {
@@ -71,7 +72,7 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     plan.text.outline = Some(outline(deployment, &rollout, base));
     plan.warnings.extend(deployment.warn_of_earlier_rollback(observation));
     plan.warnings.extend(warn_of_rejection(deployment, observation));
-    plan.warnings.extend(warnings(deployment, &rollout));
+    plan.warnings.extend(warnings(deployment, &rollout).0);
     if needs_droplets(&rollout) {
         plan.warnings.extend(observation.due_firewall_extension(spec).map(|it| it.announce()));
     }
@@ -260,10 +261,10 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member, price_note: &str) -> Opti
     }
 }
 
-fn remarks(rollout: &Rollout<'_>) -> String {
-    let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
+fn remarks(rollout: &Rollout<'_>) -> Advice {
+    let continuation = advise!("If dropscale stops here, {}.", rollout.continuation());
     match warn_of_both_versions(rollout) {
-        Some(warning) => format!("{warning}. {continuation}"),
+        Some(warning) => advise!("{warning}. {}", continuation),
         None => continuation,
     }
 }
@@ -346,18 +347,18 @@ fn warn_of_last_place(rollout: &Rollout<'_>) -> Option<String> {
     ))
 }
 
-fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
+fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Warnings {
     let Rollout { observation, release, .. } = *rollout;
-    let mut warnings = Vec::new();
+    let mut warnings = Warnings::default();
     if let Some(why) = rollout.expected_unchecked() {
         warnings.push(Verdict::NotChecked(why).to_string());
     }
     if deployment.is_fresh && observation.is_resized() {
         let name = observation.image_name(release.in_use.image);
         let command = deploy_command(release.in_use.image, observation);
-        warnings.push(format!(
-            "this replaces {name}, too. To change only the size, run `{command} --size {}`",
-            release.other.size
+        warnings.push(advise!(
+            "this replaces {name}, too. To change only the size, run {}",
+            command.and(format!("--size {}", release.other.size))
         ));
     }
 
@@ -365,8 +366,9 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     if let Some(limit) = rollout.must_drain_for_room()
         && observation.finishing().next().is_none()
     {
-        warnings.push(format!(
-            "{limit}, so the first clone leaves to make room, and gets no successor"
+        warnings.push(advise!(
+            "{}, so the first clone leaves to make room, and gets no successor",
+            limit
         ));
     }
     if !rollout.must_retire_base()
@@ -378,7 +380,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     warnings.extend(warn_of_detached_base(deployment, rollout));
 
     if let Some(remaining) = observation.pause() {
-        warnings.push(format!("{}, and the release waits for that", Refusal::Paused { remaining }));
+        warnings.push(advise!("{}, and the release waits for that", Refusal::Paused { remaining }));
     }
     if observation.lock().is_some() {
         let end = if deployment.is_rollback() { "stepped aside or finished" } else { "finished" };
@@ -389,7 +391,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
 
 /// Warns if a base droplet that was taken out for an update stays out, or returns with more than
 /// its snapshot shows.
-fn warn_of_detached_base(deployment: &Deployment, rollout: &Rollout<'_>) -> Option<String> {
+fn warn_of_detached_base(deployment: &Deployment, rollout: &Rollout<'_>) -> Option<Advice> {
     let base = rollout.observation.base_member()?;
     let name = &base.droplet.name;
     if !base.stage().is_detached() {
@@ -397,18 +399,19 @@ fn warn_of_detached_base(deployment: &Deployment, rollout: &Rollout<'_>) -> Opti
     }
 
     match (deployment.is_fresh, rollout.record.returns_base) {
-        (true, false) => Some(format!(
+        (true, false) => Some(advise!(
             "{name} stays outside the load balancer. With --retire-base, it returns if the version \
              works"
         )),
-        (false, true) if rollout.is_rolling_back() => Some(format!(
+        (false, true) if rollout.is_rolling_back() => Some(advise!(
             "{name} returns as it is now. If you have changed it since it left, take it out again \
-             with `{}`",
+             with {}",
             rollout.observation.command_for("detach", &base.droplet)
         )),
-        (false, true) => Some(format!(
-            "{name} returns as it is now. If you have changed it since that snapshot, run \
-             `dropscale deploy --retire-base` instead"
+        (false, true) => Some(advise!(
+            "{name} returns as it is now. If you have changed it since that snapshot, run {} \
+             instead",
+            dropscale("deploy --retire-base")
         )),
         _ => None,
     }
@@ -432,7 +435,7 @@ fn warn_of_unreplaced(rollout: &Rollout<'_>) -> Option<String> {
     ))
 }
 
-fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
+fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> Advice {
     let name = &base.droplet.name;
     // Nothing shows whether a person has corrected the base droplet in place since the rollback.
     let version = if rollout.observation.runs_rejected(base) {
@@ -441,10 +444,10 @@ fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
         "another version"
     };
     let advice = match rollout.retirement_obstacle() {
-        Some(obstacle) => format!("It {obstacle}"),
-        None => "With --retire-base, a clone takes its place".to_owned(),
+        Some(obstacle) => advise!("It {}", obstacle),
+        None => "With --retire-base, a clone takes its place".into(),
     };
-    format!("the base droplet {name} goes on serving {version}. {advice}")
+    advise!("the base droplet {name} goes on serving {version}. {}", advice)
 }
 
 impl Run {

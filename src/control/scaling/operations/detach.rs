@@ -16,7 +16,7 @@ use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal,
 use crate::model::release::Rollout;
 use crate::util::amount::plural;
 
-const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
+const RELEASE_AND_RETURN: &str = "deploy --retire-base";
 
 /// Within this time, a second `detach` of the base droplet counts as a repetition. A later one may
 /// be the response to an alert, because the droplet can have returned and dropped out again.
@@ -65,11 +65,11 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         let has_new_clones = observation.members.iter().any(|clone| observation.is_expected(clone));
         if has_new_clones && observation.is_attended() {
             let mut warning = shortage.reason;
-            warning
-                .figures
-                .as_mut()
-                .unwrap_or(&mut warning.claim)
-                .push_str(". New droplets are on their way");
+            let remark = ". New droplets are on their way";
+            match &mut warning.figures {
+                Some(figures) => figures.push_str(remark),
+                None => warning.claim.push(remark),
+            }
             plan.warnings.push(warning);
         } else {
             plan.text.remarks = Some(shortage.advice().then("."));
@@ -128,8 +128,7 @@ pub fn advise_addition(clones: usize) -> Advice {
     if clones == 1 {
         return Advice::new("To add a droplet first, ").run(Remedy::AddDroplet);
     }
-    Advice::new("To add droplets first, ")
-        .run(Remedy::Command(format!("dropscale scale +{clones}")))
+    Advice::new("To add droplets first, ").run(Remedy::command(format!(" scale +{clones}")))
 }
 
 fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> Advice {

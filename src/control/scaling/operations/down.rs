@@ -27,7 +27,7 @@ use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
-    Role,
+    Role, advise,
 };
 use crate::model::policy::{NotRemovable, Refusal, Warning, WarningKind, Warnings};
 
@@ -55,7 +55,11 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     let mut warnings = context.check_scaling(&ids)?;
     warnings.extend(removal_warnings(&clones, context).0);
     if let Some(limit) = &limit {
-        warnings.push(format!("only {} of {wanted} clones can be removed: {limit}", clones.len()));
+        warnings.push(advise!(
+            "only {} of {wanted} clones can be removed: {}",
+            clones.len(),
+            limit
+        ));
     }
 
     let mut requests = Vec::from(ApiRequest::add_tag("<marker>", "<base>"));

@@ -14,13 +14,13 @@ use crate::control::scaling::droplet::responses::watch_responses;
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
+    Done, DropletResult, OperationError, ResultText, how_to_put_back,
 };
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Occasion, Phase, Plan, PlanLine, PlanText};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
+    Advice, Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation, advise,
 };
 use crate::model::policy::{
     NotChanged, NotReleased, Refusal, RemainingLoad, Warning, WarningKind, Warnings,
@@ -199,7 +199,7 @@ impl Run {
                 {
                     let argument = observation.argument_for(droplet);
                     let command = advice::command(["reboot", &argument, "--power-cycle"]);
-                    Err(stop.and(&format!("To cut its power, run `{command}`")))
+                    Err(stop.and(advise!("To cut its power, run {}", command)))
                 }
                 other => other,
             }
@@ -245,7 +245,7 @@ async fn reboot_in_service(
         return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
             Ok(_) if stop.is_refusal() => Err(stop),
             Ok(back) => Err(stop.and(&back.text())),
-            Err(error) => Err(stop.and(HOW_TO_PUT_BACK).with_cause_of(&error)),
+            Err(error) => Err(stop.and(how_to_put_back()).with_cause_of(&error)),
         };
     }
 
@@ -269,7 +269,7 @@ async fn reboot_in_service(
     }
 }
 
-fn failure_after_reboot(class: FailureClass, problem: &str) -> OperationError {
+fn failure_after_reboot(class: FailureClass, problem: &Advice) -> OperationError {
     OperationError::failed(class, "the reboot has ended").and(problem)
 }
 

@@ -16,7 +16,7 @@ use crate::control::scaling::run::{DropletWork, Meanwhile, Run, StepResult, batc
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
     Caveats, CaveatsTag, DropletId, FailureClass, Member, Milestone, Observation, OperationTag,
-    RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict, replaces_tag,
+    RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict, advise, replaces_tag,
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
@@ -262,7 +262,7 @@ impl Run {
         }
 
         let end = describe_end_briefly(observation, &self.spec);
-        Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
+        Ok(Done::sentence(advise!("Release finished: {}", end)).and(snapshot_report))
     }
 
     /// Reacts to broken successors, and returns all results of the step.

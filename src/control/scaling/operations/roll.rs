@@ -14,7 +14,9 @@ use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Phase, Plan};
-use crate::model::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
+use crate::model::cluster::{
+    Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG, advise,
+};
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
 
@@ -104,9 +106,9 @@ async fn roll(
         outside::protect_outside(work, member).await?;
         work.untag(ROLLING_TAG, id).await?;
         let attach = observation.command_for("attach", &member.droplet);
-        let text = format!(
-            "the command failed on {name}, which stays outside the load balancer until you run \
-             `{attach}`"
+        let text = advise!(
+            "the command failed on {name}, which stays outside the load balancer until you run {}",
+            attach
         );
         return Err(OperationError::failed(FailureClass::Changed, text));
     }

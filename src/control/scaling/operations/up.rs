@@ -19,8 +19,8 @@ use crate::control::scaling::run::{DropletWork, Run, batch, lock};
 use crate::control::scaling::{Change, Plan, PlanLine, PlanOptions, PlanText};
 use crate::io::cloud::{ApiRequest, Cloud, NewDroplet};
 use crate::model::cluster::{
-    ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
-    OperationTag, UNPREPARED_TAG, elapsed, format_duration, free_clone_names,
+    Advice, ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
+    OperationTag, UNPREPARED_TAG, advise, elapsed, format_duration, free_clone_names,
 };
 use crate::model::findings::{Notice, firewall_gaps};
 use crate::model::policy::Refusal;
@@ -39,7 +39,7 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let example = &clones[0];
 
     if let Some(limit) = &room.limit {
-        warnings.push(format!("only {} of {count} clones can be added: {limit}", clones.len()));
+        warnings.push(advise!("only {} of {count} clones can be added: {}", clones.len(), limit));
     }
     warnings.extend(setup_warnings(example, intake, context));
 
@@ -123,7 +123,7 @@ fn setup_warnings(
     clone: &NewDroplet,
     intake: Intake<'_>,
     context: &PlanContext<'_>,
-) -> Vec<String> {
+) -> Vec<Advice> {
     let mut warnings = Vec::new();
     if let Some(balancer) = intake.load_balancer()
         && let Some(balancer_vpc) = &balancer.vpc
@@ -131,11 +131,11 @@ fn setup_warnings(
         && balancer_vpc != clone_vpc
     {
         let text = "clones and load balancer are in different VPCs and may not reach each other";
-        warnings.push(text.to_owned());
+        warnings.push(text.into());
     }
 
     match context.observation.due_firewall_extension(context.spec) {
-        Some(extension) => warnings.push(extension.announce()),
+        Some(extension) => warnings.push(extension.announce().into()),
         None => {
             warnings.extend(firewall_gaps(context.observation, context.spec).map(|gap| gap.text()));
         }
@@ -143,7 +143,7 @@ fn setup_warnings(
     warnings.extend(Notice::untried_snapshot(context.observation).map(|found| found.text()));
     if !context.spec.clone.monitoring {
         let text = "clones get no metrics agent, so their load and memory will be unknown";
-        warnings.push(text.to_owned());
+        warnings.push(text.into());
     }
     warnings
 }

@@ -1,9 +1,8 @@
 //! Describes what a watch of the responses has found, and where its suspects are now.
 
 use super::{Place, ResponseWatch};
-use crate::model::cluster::{Droplet, Observation, short_list};
+use crate::model::cluster::{Advice, Droplet, Message, Observation, advise, short_list};
 use crate::model::findings::{ErrorRise, ErrorShares};
-use crate::util::message::Message;
 
 impl ResponseWatch {
     /// Says what the watch waits for.
@@ -29,10 +28,11 @@ impl ResponseWatch {
         format!("server errors are unknown, because the responses {why}")
     }
 
-    pub fn describe_untested(&self) -> String {
+    pub fn describe_untested(&self) -> Advice {
         let names = names(&Vec::from_iter(self.last_droplets()));
-        format!(
-            "without `clone.check`, nothing shows that {names} works: {}",
+        advise!(
+            "without `clone.check`, nothing shows that {} works: {}",
+            names,
             self.describe_unknown()
         )
     }
@@ -60,11 +60,11 @@ impl ResponseWatch {
     /// Adds the errors to the reason why the wait has ended early. Returns `None` unless they had risen.
     pub fn describe_early_end(
         &self,
-        why: &str,
+        why: impl Into<Advice>,
         known: &Observation,
         current: Option<&Observation>,
     ) -> Option<Message> {
-        Some(self.describe_rise("", known, current)?.after(&format!("{why}. Before that, ")))
+        Some(self.describe_rise("", known, current)?.after(why.into().then(". Before that, ")))
     }
 
     /// Says that the newest sample has more errors than before an addition. The new clones are only
@@ -80,8 +80,13 @@ impl ResponseWatch {
         let clones = self.last_droplets();
         let command = observation.command_for("detach", clones.first()?);
         Some(message.and(match clones {
-            [clone] => format!("If {} fails its requests, take it out with `{command}`", clone.name),
-            _ => format!("If the new clones fail their requests, take each of them out, starting with `{command}`"),
+            [clone] => {
+                advise!("If {} fails its requests, take it out with {}", clone.name, command)
+            }
+            _ => advise!(
+                "If the new clones fail their requests, take each of them out, starting with {}",
+                command
+            ),
         }))
     }
 
@@ -95,7 +100,7 @@ impl ResponseWatch {
         let suspects = self.suspects(known);
         let verb = if self.occasion.adds_clone() { "joined" } else { "returned" };
         let mut message =
-            Message::new(format!("{shares} after {} {verb}{ending}", names(&suspects)));
+            Message::new(advise!("{shares} after {} {verb}{ending}", names(&suspects)));
 
         let mut serving = suspects.clone();
         let mut has_departures = false;
@@ -115,8 +120,8 @@ impl ResponseWatch {
         let is_one = serving.len() == 1;
         let subject = match (has_departures, is_one) {
             (true, _) => names(&serving),
-            (false, true) => "It".to_owned(),
-            (false, false) => "They".to_owned(),
+            (false, true) => "It".into(),
+            (false, false) => "They".into(),
         };
         let predicate = match (current, is_one) {
             (None, _) => "may still get",
@@ -125,17 +130,17 @@ impl ResponseWatch {
         };
         let command = known.command_for("detach", first);
         let advice = if is_one {
-            format!("To take it out, run `{command}`")
+            advise!("To take it out, run {}", command)
         } else {
-            format!("Take each of them out, starting with `{command}`")
+            advise!("Take each of them out, starting with {}", command)
         };
-        Some(message.and(format!("{subject} {predicate} requests")).and(advice))
+        Some(message.and(advise!("{} {predicate} requests", subject)).and(advice))
     }
 }
 
 /// Lists all names, because each of these droplets may need attention.
-fn names(droplets: &[&Droplet]) -> String {
-    droplets.iter().map(|droplet| droplet.name.as_str()).collect::<Vec<_>>().join(", ")
+fn names(droplets: &[&Droplet]) -> Advice {
+    Advice::names(droplets.iter().map(|droplet| &droplet.name))
 }
 
 fn describe_place(droplet: &Droplet, observation: &Observation) -> String {

@@ -39,11 +39,10 @@ use crate::control::observe::{Observer, UnwrittenTags};
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Motive, Nonce,
+    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Message, Motive, Nonce,
     Observation, OperationTag, Reservation, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
-use crate::util::message::Message;
 
 /// How long a retried operation keeps repeating a step, in multiples of `step_poll`.
 const RETRY_POLLS: u32 = 2;
@@ -328,7 +327,7 @@ impl Run {
             Ok(Err(error)) => OperationError::from(error),
             Err(_) => OperationError::failed(FailureClass::Api, "DigitalOcean did not answer"),
         };
-        tracing::debug!(nonce = %self.nonce, error = error.text(), "left to a later clean-up");
+        tracing::debug!(nonce = %self.nonce, error = error.text().plain(), "left to a later clean-up");
         *lock(&self.ignored_error) = Some(error);
         false
     }

@@ -11,11 +11,13 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use super::state::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
-use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
+use crate::model::cluster::{
+    Advice, DropletId, Role, Sample, ScalingRecord, ToAdvice, advise, elapsed, format_duration,
+};
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
-use crate::util::text::{capitalize, clean};
 
 /// How many events are kept for each cluster.
 const MAX_EVENTS: usize = 1000;
@@ -43,7 +45,7 @@ pub struct Event {
 #[derive(Debug)]
 pub(super) struct NewEvent {
     pub kind: EventKind,
-    pub logged_text: String,
+    pub logged_text: Advice,
     pub topic: Option<Topic>,
 }
 
@@ -86,7 +88,7 @@ pub enum EventKind {
         kind: Kind,
         /// The droplet to remove, if it was named.
         droplet: Option<DropletId>,
-        reason: String,
+        reason: Advice,
     },
     OperationEnded {
         kind: Kind,
@@ -97,7 +99,7 @@ pub enum EventKind {
     /// A changed configuration is used from now on.
     Configured,
     /// A changed configuration is not used, or only a part of it.
-    ConfigurationProblem(String),
+    ConfigurationProblem(Advice),
     /// An operation was not started.
     OperationRefused {
         kind: Kind,
@@ -143,14 +145,14 @@ pub enum EventKind {
         /// The droplet, if the problem is about only one.
         droplet: Option<DropletId>,
         /// The problem and what to do.
-        text: String,
+        text: Advice,
     },
     /// A problem no longer exists.
     FindingResolved {
         /// The droplet, if the problem was about only one.
         droplet: Option<DropletId>,
         /// What is true now.
-        text: String,
+        text: Advice,
     },
     ClockOff(WrongClock),
     /// Most API requests of this hour are used up.
@@ -201,8 +203,8 @@ impl Topic {
 
 impl EventKind {
     /// Reports what another dropscale has done. No other finding has this level.
-    pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: String) -> Self {
-        Self::Finding { level: Level::Done, droplet, text }
+    pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: impl Into<Advice>) -> Self {
+        Self::Finding { level: Level::Done, droplet, text: text.into() }
     }
 
     /// Reports a routine removal by another dropscale. Unlike other removals, it is no warning.
@@ -275,15 +277,16 @@ impl EventKind {
         }
     }
 
-    fn log(&self, cluster: &str, text: &str) {
+    fn log(&self, cluster: &str, text: &Advice) {
+        let message = text.for_log();
         if self.is_detail() {
-            tracing::debug!(cluster, "{text}");
+            tracing::debug!(cluster, message);
             return;
         }
         match self.level() {
-            Level::Info | Level::Done => tracing::info!(cluster, "{text}"),
-            Level::Warning => tracing::warn!(cluster, "{text}"),
-            Level::Error => tracing::error!(cluster, "{text}"),
+            Level::Info | Level::Done => tracing::info!(cluster, message),
+            Level::Warning => tracing::warn!(cluster, message),
+            Level::Error => tracing::error!(cluster, message),
         }
     }
 
@@ -304,68 +307,69 @@ impl EventKind {
     }
 
     /// Describes the event in one line.
-    pub fn text(&self) -> String {
+    pub fn text(&self) -> Advice {
         let text = match self {
             Self::Autoscaling { on } => {
-                format!("Autoscaling is {}", if *on { "on" } else { "off" })
+                advise!("Autoscaling is {}", if *on { "on" } else { "off" })
             }
-            Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
-            Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
+            Self::AutoscalingRefused(refusal) => advise!("Autoscaling stays off: {}", refusal),
+            Self::Recommendation { decision, is_autoscaling: true } => decision.to_advice(),
             Self::Recommendation { decision, .. } => {
-                format!("Autoscaling is off here. {}", describe_advice(decision))
+                advise!("Autoscaling is off here. {}", describe_advice(decision))
             }
             Self::OperationStarted { kind, reason, .. } if !kind.is_named_by_noun() => {
-                format!("{}: {reason}", kind.words().activity)
+                advise!("{}: {}", kind.words().activity, reason)
             }
             Self::OperationStarted { kind, reason, .. } => {
                 let verb = if *kind == Kind::RemoveIdle { "continues" } else { "started" };
-                format!("{} {verb}: {reason}", kind.words().name)
+                advise!("{} {verb}: {}", kind.words().name, reason)
             }
             Self::OperationEnded { kind, outcome, .. } => describe_outcome(*kind, outcome),
             Self::OperationRefused { kind, refusal, .. } => {
-                format!("{}: {refusal}", kind.describe_fate("refused"))
+                advise!("{}: {}", kind.describe_fate("refused"), refusal)
             }
             Self::OperationDropped(kind) => {
-                format!(
+                advise!(
                     "{} was not started. Confirm it again if you still want it",
                     kind.words().name
                 )
             }
             Self::OperationCrashed(error) => {
-                format!(
-                    "Internal error during an operation. Run `dropscale doctor --fix` to finish \
-                     or undo it ({error})"
+                advise!(
+                    "Internal error during an operation. Run {} to finish or undo it ({error})",
+                    dropscale("doctor --fix")
                 )
             }
             Self::TaskCrashed(error) => {
-                format!("Internal error. This cluster is refreshed again in 10s ({error})")
+                advise!("Internal error. This cluster is refreshed again in 10s ({error})")
             }
-            Self::Disconnected(error) => error.explain(),
+            Self::Disconnected(error) => error.explain().into(),
             Self::Reconnected { after } => {
-                format!("The cluster can be read again after {}", format_duration(*after))
+                advise!("The cluster can be read again after {}", format_duration(*after))
             }
             Self::DropletsAdded { droplets, names } => {
-                format!("{} joined the cluster", describe(droplets, names))
+                advise!("{} joined the cluster", describe(droplets, names))
             }
             Self::DropletsRemoved { droplets, names } => {
-                format!("{} left the cluster", describe(droplets, names))
+                advise!("{} left the cluster", describe(droplets, names))
             }
-            Self::Configured => "The changed configuration applies now".to_owned(),
+            Self::Configured => "The changed configuration applies now".into(),
             Self::ConfigurationProblem(problem) => problem.clone(),
             Self::Scaled(ScalingRecord { from, to, reason, host, .. }) => {
-                format!("{from} → {to} droplets: {reason} ({host})")
+                advise!("{from} → {to} droplets: {reason} ({host})")
             }
-            Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
+            Self::ServingChanged { from, to } => advise!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),
             Self::ClockOff(clock) => {
-                format!("The local clock is {clock} the server's. dropscale uses the server's time")
+                advise!("The local clock is {clock} the server's. dropscale uses the server's time")
             }
             Self::FewRequestsLeft(usage) => format!(
                 "{} of {} API requests are left this hour. Some metrics are updated less often",
                 usage.hour_left, usage.hour_limit
-            ),
+            )
+            .into(),
         };
-        clean(&text).into_owned()
+        text.cleaned()
     }
 }
 
@@ -395,30 +399,30 @@ fn is_worth_logging(refusal: &Refusal) -> bool {
 }
 
 /// Says what autoscaling would do. Its cooldown or pause does not hold a person back.
-fn describe_advice(decision: &Decision) -> String {
+fn describe_advice(decision: &Decision) -> Advice {
     if decision.action == decision.wanted {
-        return format!("Recommended: {decision}");
+        return advise!("Recommended: {}", decision);
     }
     if decision.blocked_by.iter().all(Refusal::holds_only_autoscaling) {
-        return format!("It would {}: {}", decision.wanted, decision.why());
+        return advise!("It would {}: {}", decision.wanted.to_string(), decision.why());
     }
-    capitalize(&decision.to_string())
+    decision.to_advice().capitalized()
 }
 
-fn describe_outcome(kind: Kind, outcome: &Outcome) -> String {
+fn describe_outcome(kind: Kind, outcome: &Outcome) -> Advice {
     let result = match outcome {
         Outcome::Done(text) if kind.is_of_release() || kind.is_of_pause() => {
-            return text.clone();
+            return text.to_advice();
         }
-        Outcome::Done(text) if !kind.is_named_by_noun() => return text.clone(),
+        Outcome::Done(text) if !kind.is_named_by_noun() => return text.to_advice(),
         // The step that rejects a version has done its job, and its text says what has failed.
-        Outcome::Failed(text) if kind.is_release_step() => return text.clone(),
+        Outcome::Failed(text) if kind.is_release_step() => return text.to_advice(),
         Outcome::Done(_) if matches!(kind, Kind::Preempted | Kind::StartDraining) => "is waiting",
         Outcome::Done(_) => "finished",
-        Outcome::Refused(why) => return format!("{}: {why}", kind.describe_fate("refused")),
+        Outcome::Refused(why) => return advise!("{}: {}", kind.describe_fate("refused"), why),
         Outcome::Failed(_) => "failed",
     };
-    format!("{} {result}: {}", kind.words().name, outcome.text())
+    advise!("{} {result}: {}", kind.words().name, outcome.text())
 }
 
 fn only_droplet(droplets: &[DropletId]) -> Option<DropletId> {
@@ -450,7 +454,7 @@ impl Event {
     }
 
     /// Describes the event in one line.
-    pub fn text(&self) -> String {
+    pub fn text(&self) -> Advice {
         self.kind.text()
     }
 }

@@ -8,7 +8,7 @@ use super::state::ClusterState;
 use crate::control::next::{Goal, Next, Situation};
 use crate::control::scaling::{Change, Kind, Operation, OperationState, Resize, Selection};
 use crate::control::worker::command::WaitingChange;
-use crate::model::cluster::{Addition, DropletId, Urgency, short_list};
+use crate::model::cluster::{Addition, Advice, DropletId, Urgency, short_list};
 use crate::model::policy::{WarningKind, Warnings};
 
 /// What a control loop has in hand. Its last refresh may not show any of that yet.
@@ -155,7 +155,7 @@ impl ClusterState {
         &self,
         planned: &Warnings,
         leaving: &[DropletId],
-    ) -> Vec<String> {
+    ) -> Vec<Advice> {
         let mut warnings = planned.clone();
         // The plan ignores the lock, so it takes the work of a running operation for abandoned.
         if self.is_busy() || self.observation().is_some_and(|seen| seen.lock().is_some()) {

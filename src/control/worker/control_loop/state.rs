@@ -29,7 +29,7 @@ use crate::model::findings::{
 use crate::model::policy::{
     Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
 };
-use crate::util::advice;
+use crate::util::advice::CommandFlags;
 use crate::util::text::clean;
 
 /// Everything that a screen shows.
@@ -236,7 +236,7 @@ impl ClusterState {
     }
 
     /// Returns what [`Self::outlook`] adds to the decision.
-    pub(crate) fn remark(&self) -> Option<String> {
+    pub(crate) fn remark(&self) -> Option<Advice> {
         self.outlook()?.remark(self.situation()?)
     }
 
@@ -251,7 +251,7 @@ impl ClusterState {
 
     /// Returns the reason of a decision, with the droplets that are its cause.
     pub(crate) fn why(&self, decision: &Decision) -> String {
-        self.explanation(decision).cause
+        self.explanation(decision).cause.plain()
     }
 
     pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
@@ -416,13 +416,13 @@ impl ConnectionState {
 }
 
 /// Returns the flag that a suggested command needs to select this cluster, after a space.
-pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
+pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> CommandFlags {
     let is_needed =
         if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
     if is_needed {
-        format!(" {}", advice::option("cluster", &cluster.spec.name))
+        CommandFlags::one("cluster", &cluster.spec.name)
     } else {
-        String::new()
+        CommandFlags::default()
     }
 }
 

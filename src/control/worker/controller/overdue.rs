@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::control::next::{Next, Situation, outlook};
-use crate::model::cluster::{elapsed, format_duration};
+use crate::model::cluster::{advise, elapsed, format_duration};
 use crate::model::findings::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::Decision;
+use crate::util::advice::dropscale;
 
 /// How long a scale-up may be due before it is overdue. Short metric steps reduce this time.
 const ALLOWED_DELAY: Duration = Duration::from_secs(5 * 60);
@@ -41,9 +42,9 @@ pub(super) fn find(
 
     let host = &scaler.host;
     let solution = if ran_at.is_some() {
-        "run `dropscale auto` again, or keep it running with --watch".to_owned()
+        advise!("run {} again, or keep it running with --watch", dropscale("auto"))
     } else {
-        "check that dropscale still runs there, with the same configuration".to_owned()
+        "check that dropscale still runs there, with the same configuration".into()
     };
     Some(
         Notice::new(

@@ -11,7 +11,7 @@ use crate::control::scaling::{
     Kind, Nonces, Operation, OperationEnd, Outcome, Reporter, Scaler, Steering,
 };
 use crate::io::cloud::{Cloud, RecentRequests};
-use crate::model::cluster::{ClusterSpec, Droplet};
+use crate::model::cluster::{Advice, ClusterSpec, Droplet, advise};
 use crate::model::policy::Policy;
 
 /// Why a confirmed change does not start.
@@ -72,12 +72,12 @@ impl OperationRunner {
             Cancellation::Reconfigured => "the configuration has changed",
         };
         let text = format!("{} before it started: {why}", kind.describe_fate("cancelled"));
-        self.journal.record_end(kind, droplet, &(self.nonces)(), &Outcome::Refused(text));
+        self.journal.record_end(kind, droplet, &(self.nonces)(), &Outcome::Refused(text.into()));
     }
 
     /// Records why a command of several operations has failed between or after them.
-    pub fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &str) {
-        let outcome = Outcome::Failed(format!("stopped: {why}"));
+    pub fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &Advice) {
+        let outcome = Outcome::Failed(advise!("stopped: {}", why).into());
         self.journal.record_end(kind, droplet, &(self.nonces)(), &outcome);
     }
 

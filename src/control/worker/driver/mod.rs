@@ -38,7 +38,7 @@ use crate::control::scaling::{
     Kind, OperationEnd, OperationState, Outcome, Reporter, ServerErrors, Steering,
 };
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Droplet, Observation, StuckDrain};
+use crate::model::cluster::{Advice, Droplet, Message, Observation, StuckDrain, ToAdvice, advise};
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
@@ -55,7 +55,7 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Receives what the driver does and waits for.
-pub type MessageSink<'a> = &'a (dyn Fn(&str) + Sync);
+pub type MessageSink<'a> = &'a (dyn Fn(&Advice) + Sync);
 
 /// Why a goal was not reached.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,12 +63,12 @@ pub enum DriverError {
     /// Waiting would not help.
     Blocked(Box<BlockReason>),
     /// There was no progress for too long, for this reason.
-    GaveUp(String),
+    GaveUp(Advice),
     Unauthorized(CloudError),
     /// A step of a series was refused, or has failed.
     StepFailed(Outcome),
     /// Server errors have risen after a step, so the next one could break another droplet.
-    ErrorsRose(crate::util::message::Message),
+    ErrorsRose(Message),
     /// The driver was stopped while no operation ran.
     Stopped,
     /// The driver was stopped, and the last operation has ended early.
@@ -100,15 +100,15 @@ pub struct Driver<'a> {
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
-    last_message: Option<Message>,
+    last_message: Option<Report>,
     stalled_since: Option<Instant>,
     /// The start of the current outage.
     unread_since: Option<Instant>,
     /// Why the last operation was refused, until the next response shows whether another machine
     /// was only faster.
-    refusal: Option<String>,
+    refusal: Option<Advice>,
     /// Why the last step of a release was refused. It is only reported if that step stays due.
-    refused_step: Option<String>,
+    refused_step: Option<Advice>,
     newest_release: Option<NewestRelease>,
     known_verdict: Option<KnownVerdict>,
     /// The end of the last step of a series, before which samples may lack a droplet.
@@ -123,8 +123,8 @@ struct KnownVerdict {
     has_failed: bool,
 }
 
-struct Message {
-    topic: String,
+struct Report {
+    topic: Advice,
     at: Instant,
 }
 
@@ -349,7 +349,7 @@ impl<'a> Driver<'a> {
         }
 
         self.report_once("unread", &format!("{}. Retrying", error.explain()));
-        check_patience(&mut self.unread_since, error.explain())?;
+        check_patience(&mut self.unread_since, error.explain().into())?;
         self.sleep(self.controller.spec.timing.poll).await
     }
 
@@ -448,8 +448,8 @@ impl<'a> Driver<'a> {
             Outcome::Done(_) => self.stalled_since = None,
             Outcome::Refused(_) | Outcome::Failed(_) if ends_goal => {}
             // The next read shows whether another machine was only faster to take the lock.
-            Outcome::Refused(text) => self.refusal = Some(text),
-            Outcome::Failed(text) => self.check_patience(text)?,
+            Outcome::Refused(text) => self.refusal = Some(text.to_advice()),
+            Outcome::Failed(text) => self.check_patience(text.to_advice())?,
         }
         Ok(ends_goal)
     }
@@ -457,7 +457,7 @@ impl<'a> Driver<'a> {
     fn report_step(&mut self, goal: &Goal, outcome: &Outcome, is_last_step: bool) {
         // Autoscaling makes the steps of a release too, and is often faster.
         if matches!(goal, Goal::Release(_)) && matches!(outcome, Outcome::Refused(_)) {
-            self.refused_step = Some(outcome.text().to_owned());
+            self.refused_step = Some(outcome.text());
             return;
         }
         self.refused_step = None;
@@ -499,12 +499,12 @@ impl<'a> Driver<'a> {
                 if is_progress(&delay, observation) {
                     self.stalled_since = None;
                 }
-                self.report_once(topic(&delay).unwrap_or(&text), &text);
+                self.report_once(topic(&delay).map_or_else(|| text.clone(), Advice::from), &text);
                 return self.wait_for_delay(&delay, situation).await;
             }
             Next::Blocked(BlockReason::Release(blockage)) => {
-                self.report_once(&blockage.way_out().to_string(), &text);
-                self.check_patience(blockage.to_string())?;
+                self.report_once(blockage.way_out(), &text);
+                self.check_patience(blockage.to_advice())?;
             }
             Next::Blocked(reason) => {
                 if self.lacks_drain_error(&reason) {
@@ -569,7 +569,7 @@ impl<'a> Driver<'a> {
             && let Some(lock) = observation.lock()
         {
             let refusal = Refusal::of_lock(lock, observation.at);
-            self.report_once("lock", &format!("Waiting: {refusal}"));
+            self.report_once("lock", advise!("Waiting: {}", refusal));
 
             let interval = observation.refresh_interval(self.controller.spec.timing.step_poll * 2);
             self.sleep(interval).await?;
@@ -587,20 +587,23 @@ impl<'a> Driver<'a> {
         if was_stopped { Err(DriverError::Stopped) } else { Ok(()) }
     }
 
-    fn check_patience(&mut self, why: String) -> Result<(), DriverError> {
+    fn check_patience(&mut self, why: Advice) -> Result<(), DriverError> {
         check_patience(&mut self.stalled_since, why)
     }
 
     /// Reports a message, and keeps it because it still matters at the end.
-    pub(super) fn remark(&mut self, text: &str) {
-        (self.say)(text);
-        if !self.controller.remarks.iter().any(|known| known == text) {
-            self.controller.remarks.push(text.to_owned());
+    pub(super) fn remark(&mut self, text: impl Into<Advice>) {
+        let text = text.into();
+        (self.say)(&text);
+        let text = text.plain();
+        if !self.controller.remarks.contains(&text) {
+            self.controller.remarks.push(text);
         }
     }
 
     /// Reports a message, unless the last one was recent and had the same topic.
-    fn report_once(&mut self, topic: &str, text: &str) {
+    fn report_once(&mut self, topic: impl Into<Advice>, text: impl Into<Advice>) {
+        let topic = topic.into();
         if let Some(last) = &self.last_message
             && last.topic == topic
             && last.at.elapsed() < REMINDER_INTERVAL
@@ -608,8 +611,8 @@ impl<'a> Driver<'a> {
             return;
         }
 
-        (self.say)(text);
-        self.last_message = Some(Message { topic: topic.to_owned(), at: Instant::now() });
+        (self.say)(&text.into());
+        self.last_message = Some(Report { topic, at: Instant::now() });
     }
 }
 
@@ -632,7 +635,7 @@ fn operation_to_run(
 }
 
 /// Gives up if an obstacle has lasted too long.
-fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), DriverError> {
+fn check_patience(since: &mut Option<Instant>, why: Advice) -> Result<(), DriverError> {
     if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
         Err(DriverError::GaveUp(why))
     } else {

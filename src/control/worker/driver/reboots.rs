@@ -100,7 +100,7 @@ impl Driver<'_> {
                 break;
             };
 
-            (self.say)(text);
+            (self.say)(&text.into());
             self.last_step_at = state.ended_at;
             series.rebooted.push(droplet.name);
             series.waiting.pop_front();

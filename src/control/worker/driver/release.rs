@@ -11,7 +11,7 @@ use crate::control::observe::read_snapshot_uses;
 use crate::control::scaling::{ConfirmedRelease, Outcome, Reporter};
 use crate::control::worker::controller::Controller;
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Metric, Observation};
+use crate::model::cluster::{Advice, Metric, Observation, ToAdvice};
 use crate::model::policy::Refusal;
 use crate::model::release::{Deployment, ReleaseStart, Rollout, UnneededSnapshot, differences};
 
@@ -26,7 +26,7 @@ pub enum ReleaseError {
     /// The release has ended with another version, or another release has replaced it.
     NotInUse,
     /// The release could not continue, for this reason.
-    Blocked(String),
+    Blocked(Advice),
     /// The token is not accepted.
     Unauthorized(CloudError),
     Stopped,
@@ -37,11 +37,11 @@ impl From<DriverError> for ReleaseError {
         match error {
             DriverError::Blocked(reason) => match *reason {
                 BlockReason::Refused(_, refusal) => Self::Refused(refusal),
-                other => Self::Blocked(other.to_string()),
+                other => Self::Blocked(other.to_advice()),
             },
             DriverError::GaveUp(why) => Self::Blocked(why),
-            DriverError::StepFailed(outcome) => Self::Blocked(outcome.text().to_owned()),
-            DriverError::ErrorsRose(message) => Self::Blocked(message.to_string()),
+            DriverError::StepFailed(outcome) => Self::Blocked(outcome.text()),
+            DriverError::ErrorsRose(message) => Self::Blocked(message.to_advice()),
             DriverError::Unauthorized(error) => Self::Unauthorized(error),
             DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => {
                 Self::Stopped
@@ -80,7 +80,7 @@ impl Controller {
     pub async fn release(
         &mut self,
         confirmed: &ConfirmedRelease,
-        say: &(dyn Fn(&str) + Sync),
+        say: &(dyn Fn(&Advice) + Sync),
         report: Reporter,
         stop: CancellationToken,
     ) -> ReleaseEnd {
@@ -123,7 +123,7 @@ impl Driver<'_> {
             self.read_droplets().await?;
             return Err(match self.denial() {
                 Some(error) => ReleaseError::Unauthorized(error),
-                None => ReleaseError::Blocked(text),
+                None => ReleaseError::Blocked(text.to_advice()),
             });
         }
         Ok(())
@@ -162,9 +162,9 @@ impl Driver<'_> {
         let measured = Box::pin(self.controller.observer.measure_once(compared, metrics)).await;
         match measured.map(|observation| differences(&observation, is_load_similar)) {
             Ok(found) if found.is_empty() => {}
-            Ok(found) => self.remark(&format!("The new version differs: {}", found.join(", "))),
+            Ok(found) => self.remark(format!("The new version differs: {}", found.join(", "))),
             Err(error) => {
-                self.remark(&format!("Cannot compare the load of both versions: {error}"));
+                self.remark(format!("Cannot compare the load of both versions: {error}"));
             }
         }
     }

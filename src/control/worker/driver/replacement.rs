@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::rivals::Precedence;
 use super::rolling::require_done;
 use super::{Driver, DriverError};
-use crate::control::next::{BlockReason, Goal, Purpose};
+use crate::control::next::{Goal, Purpose};
 use crate::control::scaling::{
     Change, Kind, Occasion, Operation, OperationState, Outcome, Plan, PlanOptions,
     ReplacementOrder, ReplacementPlan, ResponseWatch, Selection, is_out_and_unneeded,
@@ -16,11 +16,11 @@ use crate::control::scaling::{
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
-    DETACHED_TAG, Droplet, DropletId, Member, Observation, PROTECT_TAG, Role,
+    Advice, DETACHED_TAG, Droplet, DropletId, Member, Message, Observation, PROTECT_TAG, Role,
+    ToAdvice, advise,
 };
 use crate::model::policy::Policy;
-use crate::util::advice;
-use crate::util::message::Message;
+use crate::util::advice::{self, ShellCommand, dropscale};
 
 /// Receives the plan of each step when the step starts.
 pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
@@ -130,7 +130,7 @@ impl Replacement {
             (Some(new), true) if self.has_failed_late_test => {
                 let state = format!("{old} is gone, and the new clone may not work");
                 let detach = advice::command(["detach", &new.id.to_string()]);
-                (state, format!("To take it out, run `{detach}`"))
+                (state, advise!("To take it out, run {}", detach))
             }
             (Some(new), true) if new.name == *old => {
                 return format!("{old} was replaced by a new clone with the same name").into();
@@ -150,8 +150,8 @@ impl Replacement {
             }
             (Some(new), false) if self.fate == Fate::Kept => {
                 let state = format!("{} was added, and {old} stays", new.name);
-                let remedy = format!(
-                    "If {} works, run `{}`. Otherwise, run `{}`",
+                let remedy = advise!(
+                    "If {} works, run {}. Otherwise, run {}",
                     new.name,
                     removal_command(&self.droplet),
                     removal_command(new)
@@ -165,11 +165,11 @@ impl Replacement {
             }
             (Some(new), false) => {
                 let state = format!("{} was added, but {old} is still there", new.name);
-                (state, format!("To remove it, run `{}`", removal_command(&self.droplet)))
+                (state, advise!("To remove it, run {}", removal_command(&self.droplet)))
             }
             (None, true) => {
                 let state = format!("{old} was removed, but no clone serves in its place yet");
-                (state, "To add one, run `dropscale up`".to_owned())
+                (state, advise!("To add one, run {}", dropscale("up")))
             }
         };
         if self.is_step_unfinished { state.into() } else { Message::new(state).and(remedy) }
@@ -191,8 +191,11 @@ impl Replacement {
             return format!("{old} is gone").into();
         };
         let detach = observation.command_for("detach", new);
-        Message::new(format!("{} was added, and {old} is gone", new.name))
-            .and(format!("If {} does not work, take it out with `{detach}`", new.name))
+        Message::new(format!("{} was added, and {old} is gone", new.name)).and(advise!(
+            "If {} does not work, take it out with {}",
+            new.name,
+            detach
+        ))
     }
 }
 
@@ -315,7 +318,7 @@ impl Driver<'_> {
         if watch.has_rise_lasted()
             && let Err(obstacle) = self.remove_new_clone(replacement, begin).await
         {
-            self.remark(&format!("The new clone was not removed: {}", obstacle.describe()));
+            self.remark(advise!("The new clone was not removed: {}", obstacle.describe()));
         }
         Err(error)
     }
@@ -435,7 +438,7 @@ impl Driver<'_> {
         let cloud = Arc::clone(self.controller.runner().observer.cloud());
         let failed = |error: CloudError| {
             let text = format!("its protection could not be ended: {error}");
-            DriverError::StepFailed(Outcome::Failed(text))
+            DriverError::StepFailed(Outcome::Failed(text.into()))
         };
 
         // A person may have put it back and protected it since, which lists show late.
@@ -489,24 +492,24 @@ impl Driver<'_> {
 }
 
 /// Names the clone by its ID, because a later clone can get the same name.
-fn removal_command(clone: &Droplet) -> String {
+fn removal_command(clone: &Droplet) -> ShellCommand {
     advice::command(["down", &clone.id.to_string()])
 }
 
-fn refused(text: String) -> DriverError {
-    DriverError::StepFailed(Outcome::Refused(text))
+fn refused(text: impl Into<Message>) -> DriverError {
+    DriverError::StepFailed(Outcome::Refused(text.into()))
 }
 
 impl DriverError {
     /// Describes why a series has ended early, for callers that only need a message.
-    pub(crate) fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> Advice {
         match self {
-            Self::Blocked(reason) => BlockReason::to_string(reason),
-            Self::GaveUp(why) => format!("giving up: {why}"),
-            Self::Unauthorized(error) => error.explain(),
-            Self::StepFailed(outcome) => outcome.text().to_owned(),
-            Self::ErrorsRose(message) => message.to_string(),
-            Self::Stopped | Self::Interrupted | Self::Abandoned => "interrupted".to_owned(),
+            Self::Blocked(reason) => reason.to_advice(),
+            Self::GaveUp(why) => advise!("giving up: {}", why),
+            Self::Unauthorized(error) => error.explain().into(),
+            Self::StepFailed(outcome) => outcome.text(),
+            Self::ErrorsRose(message) => message.to_advice(),
+            Self::Stopped | Self::Interrupted | Self::Abandoned => "interrupted".into(),
         }
     }
 }

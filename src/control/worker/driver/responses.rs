@@ -9,8 +9,7 @@ use super::{Driver, DriverError, unless_overdue, unless_stopped};
 use crate::control::scaling::{
     Occasion, OperationState, Outcome, Reading, ResponseWatch, ServerErrors,
 };
-use crate::model::cluster::{Observation, start_sentence};
-use crate::util::message::Message;
+use crate::model::cluster::{Advice, Message, Observation, ToAdvice, start_sentence};
 
 /// How long the result of an addition may be delayed by reading the responses.
 const LONGEST_READ_AFTER_ADDITION: Duration = Duration::from_secs(10);
@@ -89,7 +88,7 @@ impl Driver<'_> {
                 }
                 Reading::Untested => {
                     return Err(DriverError::StepFailed(Outcome::Failed(
-                        watch.describe_untested(),
+                        watch.describe_untested().into(),
                     )));
                 }
                 Reading::Failed => {
@@ -101,7 +100,10 @@ impl Driver<'_> {
             }
             // The share of errors changes with each sample, which is no reason to repeat it.
             if awaited.replace(reading) != Some(reading) {
-                (self.say)(&start_sentence(&watch.describe_wait(observation), Some(observation)));
+                (self.say)(
+                    &Advice::from(watch.describe_wait(observation))
+                        .into_sentence(Some(observation)),
+                );
             }
             self.sleep(ResponseWatch::interval(&self.controller.spec.timing)).await?;
         }
@@ -136,15 +138,14 @@ impl Driver<'_> {
             }
         };
         for droplet in watch.skip_removed(&current) {
-            self.remark(&format!(
-                "{} was removed, and the series goes on without it",
-                droplet.name
-            ));
+            self.remark(format!("{} was removed, and the series goes on without it", droplet.name));
         }
         match watch.describe_departure(&current) {
             None => Ok(()),
             Some(message) if watch.has_seen_rise() => Err(DriverError::ErrorsRose(message)),
-            Some(message) => Err(DriverError::StepFailed(Outcome::Failed(message.to_string()))),
+            Some(message) => {
+                Err(DriverError::StepFailed(Outcome::Failed(message.to_advice().into())))
+            }
         }
     }
 }

@@ -191,5 +191,5 @@ pub(super) fn require_done(state: &OperationState) -> Result<(), DriverError> {
 }
 
 fn step_failure(text: String) -> DriverError {
-    DriverError::StepFailed(Outcome::Failed(text))
+    DriverError::StepFailed(Outcome::Failed(text.into()))
 }

@@ -22,7 +22,7 @@ impl Driver<'_> {
     pub async fn yield_to_autoscaling(&mut self) -> Result<(), DriverError> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
-        (self.say)(&format!("Giving autoscaling on {} time to act", scaler.host));
+        (self.say)(&format!("Giving autoscaling on {} time to act", scaler.host).into());
         let interval = observation.refresh_interval(self.controller.spec.timing.poll);
         self.sleep(interval * REFRESHES_FOR_AUTOSCALING).await
     }
@@ -127,7 +127,7 @@ impl Driver<'_> {
                 Ok(_) => self.sleep(self.controller.spec.timing.step_poll).await?,
                 Err(error) => {
                     // Use a separate timer, because successful reads reset the driver's own.
-                    super::check_patience(&mut failing_since, error.explain())?;
+                    super::check_patience(&mut failing_since, error.explain().into())?;
                     self.wait_after_error(error).await?;
                 }
             }

@@ -7,7 +7,8 @@ use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, LockWait, Situation};
 use crate::control::scaling::Change;
-use crate::model::cluster::{Member, Observation, short_list};
+use crate::model::cluster::{Member, Observation, advise, short_list};
+use crate::util::advice::dropscale;
 
 impl Driver<'_> {
     /// Runs an urgent change ahead of autoscaling. Instead of being refused, the change waits for
@@ -53,8 +54,9 @@ impl Driver<'_> {
             return;
         }
         let names = short_list(&clones, |clone| clone.droplet.name.clone());
-        self.remark(&format!(
-            "The addition of {names} is unfinished. To finish it, run `dropscale doctor --fix`"
+        self.remark(advise!(
+            "The addition of {names} is unfinished. To finish it, run {}",
+            dropscale("doctor --fix")
         ));
     }
 
@@ -106,7 +108,7 @@ impl Driver<'_> {
                 if !self.was_locked_out() {
                     return Ok(());
                 }
-                self.check_patience("other operations keep taking the lock".to_owned())?;
+                self.check_patience("other operations keep taking the lock".into())?;
             }
 
             self.pause_before_next_read().await?;

@@ -9,7 +9,7 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag,
     TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
-use crate::util::advice;
+use crate::util::advice::{self, ShellCommand};
 
 /// What an account contains at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -311,7 +311,7 @@ impl Resources {
 
     /// Returns the command that makes a cluster of a group, unless something else scales it.
     /// Without a common purpose, only the selected droplet counts.
-    pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<String> {
+    pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<ShellCommand> {
         if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
             return None;
         }
@@ -338,7 +338,7 @@ impl Resources {
         if balancers_of_base.count() > 1
             && let Some(balancer) = &group.balancer
         {
-            command = format!("{command} --load-balancer {}", balancer.id);
+            command = command.and(format!("--load-balancer {}", balancer.id));
         }
         Some(command)
     }
@@ -452,7 +452,7 @@ mod tests {
         let group = all.find_group("prod").unwrap();
         for (selected, name) in [(Some(DropletId(2)), "d2"), (None, "d1")] {
             assert_eq!(
-                all.init_command(&group, selected),
+                all.init_command(&group, selected).map(|command| command.plain()),
                 Some(format!("dropscale init --droplet {name}"))
             );
         }
@@ -511,8 +511,8 @@ mod tests {
         ];
         assert_eq!(all.groups().iter().map(summary).collect::<Vec<_>>(), expected);
         let init = |name| all.init_command(&all.find_group(name).unwrap(), None);
-        assert_eq!(init("B").unwrap(), "dropscale init --droplet d0");
-        assert_eq!(init("a").unwrap(), "dropscale init --droplet d1 --load-balancer a");
+        assert_eq!(init("B").unwrap().plain(), "dropscale init --droplet d0");
+        assert_eq!(init("a").unwrap().plain(), "dropscale init --droplet d1 --load-balancer a");
         assert_eq!(["api", "kubernetes", "others"].map(init), [None, None, None]);
         assert_eq!(all.find_group("x").unwrap().members, [DropletId(4)]);
     }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::model::cluster::{Droplet, DropletId, DropletStatus};
-use crate::util::advice;
+use crate::util::advice::{self, ShellCommand};
 
 /// The most droplets that a load balancer can list by id. More need a tag.
 pub const MAX_MEMBERS_BY_ID: usize = 10;
@@ -154,7 +154,7 @@ impl LoadBalancer {
     /// Returns the command that makes its health check on a droplet. The check arrives on the
     /// private address and without a domain. The request is that of `assets/survey`, so that
     /// both get the same answer.
-    pub fn health_check_command(&self, droplet: &Droplet) -> String {
+    pub fn health_check_command(&self, droplet: &Droplet) -> ShellCommand {
         self.health_check_command_among(droplet, std::iter::empty())
     }
 
@@ -163,7 +163,7 @@ impl LoadBalancer {
         &self,
         droplet: &Droplet,
         droplets: impl Iterator<Item = &'a Droplet>,
-    ) -> String {
+    ) -> ShellCommand {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let address = private.map_or("PRIVATE_IP", |address| &address.ip);
 
@@ -175,7 +175,7 @@ impl LoadBalancer {
             None => HealthCheck { protocol: "http".to_owned(), port: 80, path: "/".to_owned() }
                 .curl_command(address),
         };
-        advice::command(["run", "--on", &droplet.argument_among(droplets), "--", &command])
+        advice::run_on(&droplet.argument_among(droplets), &command)
     }
 
     /// Returns true if it has no region. Its targets can be other load balancers instead of

@@ -22,10 +22,9 @@ pub(crate) use history::CauseHistory;
 pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
-use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy};
+use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy, advise};
 use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::{Decision, Harm};
-use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LikelyCause {
@@ -206,11 +205,11 @@ impl LikelyCause {
     }
 
     /// Returns the cause, its evidence and the next step.
-    pub fn text(&self) -> String {
+    pub fn text(&self) -> Advice {
         if self.step.is_empty() {
-            return self.statement();
+            return self.statement().into();
         }
-        format!("{}. {}", self.statement(), capitalize(&self.step.to_string()))
+        advise!("{}. {}", self.statement(), self.step.clone().in_shell().capitalized())
     }
 }
 

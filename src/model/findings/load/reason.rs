@@ -16,17 +16,17 @@ impl LoadText<'_> {
         let mut explanation = Explanation { motive, ..decision.explain(observation) };
 
         if let Some(Adjustment { basis, .. }) = diagnosis.deciding(decision) {
-            explanation.cause = self.describe_reason(basis);
+            explanation.cause = self.describe_reason(basis).into();
             if decision.wanted == ScalingAction::NoChange {
                 explanation.keeps = Some(decision.current);
             }
         } else if let Some(hold) = diagnosis.deciding_hold(decision) {
-            explanation.cause = hold.describe(diagnosis.at);
+            explanation.cause = hold.describe(diagnosis.at).into();
             explanation.keeps = Some(decision.current);
         } else if let Some(limit) = diagnosis.probed_limit(decision) {
-            explanation.cause = describe_probe(limit);
+            explanation.cause = describe_probe(limit).into();
         } else if let Some(cause) = self.describe_step_of_health_trial() {
-            explanation.cause = cause;
+            explanation.cause = cause.into();
         }
         explanation
     }

@@ -6,8 +6,8 @@ use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
 use crate::model::cluster::{
-    Member, Metric, Motive, Observation, PROTECT_TAG, Role, elapsed, format_duration,
-    format_time_left, short_list,
+    Advice, Member, Metric, Motive, Observation, PROTECT_TAG, Role, ToAdvice, advise, elapsed,
+    format_duration, format_time_left, short_list,
 };
 use crate::model::policy::refusal::titles;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
@@ -23,18 +23,18 @@ pub(crate) const NAME_WIDTH: usize = 24;
 pub struct Explanation {
     /// The serving droplets before and after. They are equal if they would not show the change.
     pub counts: [usize; 2],
-    pub cause: String,
+    pub cause: Advice,
     /// What the rule has chosen for the scaling record.
     pub motive: Motive,
     /// The droplets that stay because of the diagnosis, although the rule asks for a change.
     pub keeps: Option<usize>,
 }
 
-impl fmt::Display for Explanation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToAdvice for Explanation {
+    fn to_advice(&self) -> Advice {
         match self.counts {
-            [from, to] if from == to => f.write_str(&self.cause),
-            [from, to] => write!(f, "{from} → {to}: {}", self.cause),
+            [from, to] if from == to => self.cause.clone(),
+            [from, to] => advise!("{from} → {to}: {}", self.cause),
         }
     }
 }
@@ -75,14 +75,14 @@ impl Decision {
 
     /// Like [`Self::why`], with another format for values.
     pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        self.cause(None, &format)
+        self.cause(None, &format).plain()
     }
 
     /// Explains the decision. With an observation, the cause can also be a change of the traffic,
     /// or a droplet that has stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
         let cause = match observation.and_then(|it| self.loss_to_make_up_for(it)) {
-            Some(loss) => self.explain_loss(loss),
+            Some(loss) => self.explain_loss(loss).into(),
             None => self.cause(observation, &Metric::format),
         };
         Explanation {
@@ -125,8 +125,8 @@ impl Decision {
         &self,
         observation: Option<&Observation>,
         format: &dyn Fn(Metric, f64) -> String,
-    ) -> String {
-        match &self.reason {
+    ) -> Advice {
+        let words = match &self.reason {
             Reason::Busy { metrics } => {
                 let busy = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));
                 list_fitting(busy.map(|rule| rule.explain_busy(format)))
@@ -175,8 +175,9 @@ impl Decision {
             Reason::NoThresholds => "no thresholds are set".to_owned(),
             Reason::NoneServing => "no droplet is serving".to_owned(),
             // The text is not cut, because its advice is worth a second line.
-            Reason::NoLoadBalancer { problem } => problem.to_string(),
-        }
+            Reason::NoLoadBalancer { problem } => return problem.to_advice(),
+        };
+        words.into()
     }
 
     /// Names the droplets that an addition makes up for, and what their loss has done.
@@ -192,39 +193,41 @@ impl Decision {
 
     /// Describes the decision like `Display` does, with the cause that the observation shows.
     #[doc(hidden)]
-    pub fn describe(&self, observation: &Observation) -> String {
+    pub fn describe(&self, observation: &Observation) -> Advice {
         self.sentence(&self.explain(Some(observation)))
     }
 
-    pub(crate) fn sentence(&self, explanation: &Explanation) -> String {
+    pub(crate) fn sentence(&self, explanation: &Explanation) -> Advice {
         if let Some(droplets) = explanation.keeps {
-            return format!("Keeping {droplets}: {}", explanation.cause);
+            return advise!("Keeping {droplets}: {}", explanation.cause);
         }
         let [from, to] = explanation.counts;
         match self.explain_refusals() {
             // What prevents the action comes first, because narrow screens cut off the end.
-            Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
-            None if from == to => {
-                format!("{}: {}", self.action, explanation.cause)
+            Some(refusals) => {
+                advise!("{} (would {}: {})", refusals, self.wanted.to_string(), explanation.cause)
             }
-            None => explanation.to_string(),
+            None if from == to => {
+                advise!("{}: {}", self.action.to_string(), explanation.cause)
+            }
+            None => explanation.to_advice(),
         }
     }
 
     /// Says what prevents the wanted action, if anything does.
-    pub(crate) fn explain_refusals(&self) -> Option<String> {
+    pub(crate) fn explain_refusals(&self) -> Option<Advice> {
         if self.action == self.wanted {
             return None;
         }
 
         let explain = |refusal: &Refusal| match refusal {
             Refusal::MassFailure(_) if self.is_held_by_health_check() => {
-                format!("{refusal}; a new clone has failed it too, and the load is low")
+                advise!("{}; a new clone has failed it too, and the load is low", refusal)
             }
-            _ => refusal.to_string(),
+            _ => refusal.to_advice(),
         };
-        let refusals: Vec<String> = self.blocked_by.iter().map(explain).collect();
-        Some(format!("{}: {}", self.action, refusals.join("; ")))
+        let refusals = Advice::join(self.blocked_by.iter().map(explain), "; ");
+        Some(advise!("{}: {}", self.action.to_string(), refusals))
     }
 }
 
@@ -241,8 +244,15 @@ fn explain_missing_data(metrics: &[Metric], droplets: &[String]) -> String {
     ])
 }
 
+impl ToAdvice for Decision {
+    fn to_advice(&self) -> Advice {
+        self.sentence(&self.explain(None))
+    }
+}
+
+/// Writes the decision for a program that uses the library. Its commands have no flags.
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence(&self.explain(None)))
+        f.write_str(&self.to_advice().plain())
     }
 }

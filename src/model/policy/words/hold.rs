@@ -1,13 +1,12 @@
 //! The few words that say what keeps droplets, or holds a change back.
 
-use std::fmt;
-
+use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::policy::evidence::diagnosis::{Basis, Floor};
 use crate::model::policy::{HoldCause, Refusal};
 
-impl fmt::Display for HoldCause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl ToAdvice for HoldCause {
+    fn to_advice(&self) -> Advice {
+        let words = match self {
             Self::Refused(Refusal::Cooldown { .. }) => "cooldown",
             Self::Refused(Refusal::BackingOff { .. }) => "waiting after a failure",
             Self::Refused(Refusal::Paused { .. }) => "paused",
@@ -15,7 +14,7 @@ impl fmt::Display for HoldCause {
             Self::Refused(Refusal::AtMaximum { .. }) => "the maximum is reached",
             Self::Refused(Refusal::UpOnly) => "scaling down is off",
             Self::Refused(Refusal::Unfinished { .. }) => "an operation is unfinished",
-            Self::Refused(other) => return other.fmt(f),
+            Self::Refused(other) => return other.to_advice(),
             Self::NewClones => "new clones stay",
             Self::Changing => "not while droplets come or go",
             Self::Growing => "the next mark follows once all droplets serve",
@@ -27,7 +26,8 @@ impl fmt::Display for HoldCause {
             Self::RecentTrouble => "not until visitors have stayed fine for a few samples",
             Self::Trouble => "not while visitors suffer",
             Self::Outage => "not during a possible outage",
-        })
+        };
+        words.into()
     }
 }
 

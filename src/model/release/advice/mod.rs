@@ -9,13 +9,15 @@ mod unreleased;
 use jiff::civil::DateTime;
 
 use super::{Deployment, Rollout};
-use crate::model::cluster::{ClusterSpec, Observation, ReleaseState, Remedy};
-use crate::util::advice;
+use crate::model::cluster::{
+    Advice, ClusterSpec, Observation, ReleaseState, Remedy, ToAdvice, advise,
+};
+use crate::util::advice::{self, ShellCommand, dropscale};
 
 /// A suggested command, and for how long it is harmless.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AdvisedCommand {
-    pub line: String,
+    pub line: ShellCommand,
     /// Whether the command is still harmless after other releases and rollbacks.
     pub is_lasting: bool,
     /// Whether the command does nothing but roll the release back.
@@ -23,16 +25,16 @@ pub(crate) struct AdvisedCommand {
 }
 
 impl AdvisedCommand {
-    pub fn lasting(line: impl Into<String>) -> Self {
-        Self { line: line.into(), is_lasting: true, is_rollback: false }
+    pub fn lasting(line: ShellCommand) -> Self {
+        Self { line, is_lasting: true, is_rollback: false }
     }
 
-    pub fn for_now(line: impl Into<String>) -> Self {
-        Self { line: line.into(), is_lasting: false, is_rollback: false }
+    pub fn for_now(line: ShellCommand) -> Self {
+        Self { line, is_lasting: false, is_rollback: false }
     }
 
     pub fn with_option(self, option: &str) -> Self {
-        Self { line: format!("{} {option}", self.line), is_rollback: false, ..self }
+        Self { line: self.line.and(option), is_rollback: false, ..self }
     }
 
     pub fn remedy(&self) -> Remedy {
@@ -45,23 +47,23 @@ impl AdvisedCommand {
     }
 
     /// Returns the words that follow "run" in a message that may be read later.
-    pub fn for_later(&self) -> String {
+    pub fn for_later(&self) -> Advice {
         if self.is_lasting {
-            format!("`{}`", self.line)
+            self.line.to_advice()
         } else {
-            "the command that `dropscale status` shows".to_owned()
+            advise!("the command that {} shows", dropscale("status"))
         }
     }
 }
 
 /// Returns the command that releases this snapshot, or continues its release. Later, it could
 /// release a version that was rejected or superseded meanwhile.
-pub(crate) fn deploy_command(image: u64, observation: &Observation) -> String {
+pub(crate) fn deploy_command(image: u64, observation: &Observation) -> ShellCommand {
     advice::command(["deploy", &snapshot_argument(image, observation)])
 }
 
 /// Returns the command that rolls this snapshot back, and does nothing once that has happened.
-pub(crate) fn rollback_command(image: u64, observation: &Observation) -> String {
+pub(crate) fn rollback_command(image: u64, observation: &Observation) -> ShellCommand {
     // People give the correction of a broken snapshot the same name, but `deploy` never does.
     let snapshot = if ends_with_time(&observation.image_name(image)) {
         snapshot_argument(image, observation)
@@ -92,7 +94,7 @@ fn snapshot_argument(image: u64, observation: &Observation) -> String {
 
 /// Returns the command that does what a plain `rollback` would do now, if there is one that stays
 /// harmless.
-pub(crate) fn lasting_rollback_command(observation: &Observation) -> Option<String> {
+pub(crate) fn lasting_rollback_command(observation: &Observation) -> Option<ShellCommand> {
     let release = Deployment::undo(observation)?.release;
     // Once a renewal has ended, `--from` would roll back its snapshot instead.
     let stops_renewal = release.in_use == release.other;
@@ -112,7 +114,7 @@ pub(crate) fn lasting_rollback_command(observation: &Observation) -> Option<Stri
 pub(crate) fn command_to_retire_base(
     observation: &Observation,
     spec: &ClusterSpec,
-) -> Option<String> {
+) -> Option<ShellCommand> {
     if !spec.has_load_balancer() || observation.leaves_by_tag(spec) {
         return None;
     }
@@ -122,7 +124,7 @@ pub(crate) fn command_to_retire_base(
 }
 
 /// Like [`command_to_retire_base`], if there is such a command that stays harmless.
-pub(crate) fn lasting_command_to_retire_base(observation: &Observation) -> Option<String> {
+pub(crate) fn lasting_command_to_retire_base(observation: &Observation) -> Option<ShellCommand> {
     let image = observation.rejected_image_of_base()?;
     let is_rejected = observation.release.as_ref()?.state == ReleaseState::Rejected;
     let is_other_release_running = observation.releasing.is_some() && !is_rejected;
@@ -145,41 +147,43 @@ impl Rollout<'_> {
     pub(crate) fn command_to_roll_back(&self) -> AdvisedCommand {
         let command = match lasting_rollback_command(self.observation) {
             Some(line) => AdvisedCommand::lasting(line),
-            None => AdvisedCommand::for_now("dropscale rollback"),
+            None => AdvisedCommand::for_now(dropscale("rollback")),
         };
         AdvisedCommand { is_rollback: true, ..command }
     }
 
     /// Says who continues the release if this program stops.
-    pub fn continuation(&self) -> String {
+    pub fn continuation(&self) -> Advice {
         let command = self.command_to_continue();
         match self.observation.scaled_by() {
-            Some(scaler) if command.is_lasting => format!(
-                "autoscaling on {} continues it, and so does `{}`",
-                scaler.host, command.line
+            Some(scaler) if command.is_lasting => {
+                advise!("autoscaling on {} continues it, and so does {}", scaler.host, command.line)
+            }
+            Some(scaler) => advise!(
+                "autoscaling on {} continues it, and {} shows its progress",
+                scaler.host,
+                dropscale("status")
             ),
-            Some(scaler) => format!(
-                "autoscaling on {} continues it, and `dropscale status` shows its progress",
-                scaler.host
-            ),
-            None if command.is_lasting => format!(
-                "`{}` has to continue it, because nothing scales this cluster automatically",
+            None if command.is_lasting => advise!(
+                "{} has to continue it, because nothing scales this cluster automatically",
                 command.line
             ),
-            None => "you have to continue it, because nothing scales this cluster automatically. \
-                     `dropscale status` shows how"
-                .to_owned(),
+            None => advise!(
+                "you have to continue it, because nothing scales this cluster automatically. {} \
+                 shows how",
+                dropscale("status")
+            ),
         }
     }
 
     /// Names the commands that fit the release at this moment, for `status`.
-    pub(crate) fn current_advice(&self) -> String {
+    pub(crate) fn current_advice(&self) -> Advice {
         let continuation = self.command_to_continue().line;
-        let advice = format!("If the release was interrupted, continue it with `{continuation}`");
+        let advice = advise!("If the release was interrupted, continue it with {}", continuation);
         if !self.is_judged() {
             return advice;
         }
-        format!("{advice}. To roll back, run `{}`", self.command_to_roll_back().line)
+        advise!("{}. To roll back, run {}", advice, self.command_to_roll_back().line)
     }
 }
 

@@ -1,7 +1,7 @@
 //! What to do with the new snapshot of a release that has not started. The same command would take
 //! and bill a second one, so all advice names the one that exists.
 
-use crate::model::cluster::{ClusterSpec, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, Observation, advise};
 use crate::model::policy::{NotReleased, Policy, Refusal};
 use crate::model::release::{Deployment, NOT_TAKEN};
 
@@ -13,9 +13,9 @@ impl Deployment {
         observation: &Observation,
         spec: &ClusterSpec,
         policy: &Policy,
-    ) -> String {
+    ) -> Advice {
         let Refusal::NotReleased(NotReleased::Blocked { why, .. }) = refusal else {
-            return format!("{refusal}. {}", self.advise_release());
+            return advise!("{}. {}", refusal, self.advise_release());
         };
 
         let mut with_extra = self.clone().with_options(true, self.retires_base);
@@ -23,34 +23,36 @@ impl Deployment {
         if observation.image(self.version().image).is_none() {
             with_extra.release.other.image = NOT_TAKEN;
         }
-        match **why {
+        let why = &**why;
+        match why {
             Refusal::AtMaximum { .. } if with_extra.check(observation, spec, policy).is_ok() => {
-                format!(
-                    "{why}. Snapshot {} was taken, but not released. To allow one more droplet \
-                     while clones are replaced, run `{}`",
+                advise!(
+                    "{}. Snapshot {} was taken, but not released. To allow one more droplet while \
+                     clones are replaced, run {}",
+                    why,
                     self.snapshot,
                     with_extra.command()
                 )
             }
             // The list of snapshots can be late.
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
-                format!("{why}. {}", self.advise_waiting())
+                advise!("{}. {}", why, self.advise_waiting())
             }
-            _ => format!("{refusal}. {}", self.advise_release()),
+            _ => advise!("{}. {}", refusal, self.advise_release()),
         }
     }
 
     /// Says how to release a snapshot that was taken, but not released.
-    pub(crate) fn advise_release(&self) -> String {
+    pub(crate) fn advise_release(&self) -> Advice {
         let name = &self.snapshot;
-        format!(
-            "Snapshot {name} was taken, but not released. To release it, run `{}`",
+        advise!(
+            "Snapshot {name} was taken, but not released. To release it, run {}",
             self.command()
         )
     }
 
     /// Says how to release a snapshot that was requested, but has not appeared yet.
-    pub(crate) fn advise_waiting(&self) -> String {
-        format!("Nothing was released. If the snapshot appears, `{}` releases it", self.command())
+    pub(crate) fn advise_waiting(&self) -> Advice {
+        advise!("Nothing was released. If the snapshot appears, {} releases it", self.command())
     }
 }

@@ -18,12 +18,13 @@ use super::{
     remark_on_share,
 };
 use crate::model::cluster::{
-    Caveats, ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord,
-    ReleaseState, Role, Verdict, Version, format_time_left, short_list,
+    Advice, Caveats, ClusterSpec, DropletId, Message, Observation, ReleaseFailure, ReleaseKind,
+    ReleaseRecord, ReleaseState, Role, ToAdvice, Verdict, Version, advise, format_time_left,
+    short_list,
 };
 use crate::model::policy::{NotReleased, Policy};
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
-use crate::util::message::Message;
 
 /// Where the last release stands.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -31,7 +32,7 @@ pub struct ReleaseProgress {
     #[serde(rename = "state")]
     pub step: NextStep,
     /// The step in words, or how the release ended.
-    pub text: String,
+    pub text: Advice,
     /// The verdict about the version, once there is one.
     pub verdict: Option<Verdict>,
     versions: Vec<ServedVersion>,
@@ -211,12 +212,12 @@ pub(crate) fn droplet_names(ids: &[DropletId], observation: &Observation) -> Str
 
 impl NextStep {
     /// Describes it in a sentence without a full stop.
-    pub(crate) fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+    pub(crate) fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> Advice {
         match self {
-            Self::Do(action) => describe_action(action, observation),
+            Self::Do(action) => describe_action(action, observation).into(),
             Self::Wait(waiting) => describe_wait(waiting, observation),
-            Self::Blocked(blockage) => format!("The release is blocked: {blockage}"),
-            Self::Ended => describe_end(observation, spec).to_string(),
+            Self::Blocked(blockage) => advise!("The release is blocked: {}", blockage),
+            Self::Ended => describe_end(observation, spec).to_advice(),
         }
     }
 }
@@ -262,32 +263,34 @@ fn describe_action(action: &StepAction, observation: &Observation) -> String {
     }
 }
 
-fn describe_wait(waiting: &Waiting, observation: &Observation) -> String {
+fn describe_wait(waiting: &Waiting, observation: &Observation) -> Advice {
     let names = |ids: &[DropletId]| droplet_names(ids, observation);
     match waiting {
         Waiting::Removal(ids) if !has_droplet_of_release(ids, observation) => {
-            format!("Waiting for another operation to remove {}", names(ids))
+            advise!("Waiting for another operation to remove {}", names(ids))
         }
         Waiting::Start(ids) if !has_droplet_of_release(ids, observation) => {
-            format!("Waiting for another operation to add {}", names(ids))
+            advise!("Waiting for another operation to add {}", names(ids))
         }
-        Waiting::Removal(ids) => format!("Removing {}", names(ids)),
-        Waiting::Jobs(ids) => format!("Waiting for the jobs on {}", names(ids)),
-        Waiting::Pause(left) => format!(
-            "Waiting for the pause to end in {}. To go on now, run `dropscale resume`",
-            format_time_left(*left)
+        Waiting::Removal(ids) => advise!("Removing {}", names(ids)),
+        Waiting::Jobs(ids) => advise!("Waiting for the jobs on {}", names(ids)),
+        Waiting::Pause(left) => advise!(
+            "Waiting for the pause to end in {}. To go on now, run {}",
+            format_time_left(*left),
+            dropscale("resume")
         ),
-        Waiting::Lock(refusal) => format!("Waiting: {refusal}"),
-        Waiting::Start(ids) => format!("Waiting for {} to start", names(ids)),
+        Waiting::Lock(refusal) => advise!("Waiting: {}", refusal),
+        Waiting::Start(ids) => advise!("Waiting for {} to start", names(ids)),
         // Only the verdict knows whether most of them were unanswered.
         Waiting::Doubt(ReleaseFailure::Errors { before, since }) => format!(
             "Watching {} longer: {:.1}% of all requests failed or were unanswered, {:.1}% before",
             target_name(observation),
             since * 100.0,
             before * 100.0
-        ),
-        Waiting::Doubt(why) => format!("Watching {} longer: {why}", target_name(observation)),
-        Waiting::Verdict => describe_health_checks(observation),
+        )
+        .into(),
+        Waiting::Doubt(why) => advise!("Watching {} longer: {why}", target_name(observation)),
+        Waiting::Verdict => describe_health_checks(observation).into(),
     }
 }
 
@@ -320,28 +323,28 @@ pub(crate) fn describe_verdict(
     record: &ReleaseRecord,
     caveats: Caveats,
     observation: &Observation,
-) -> Option<String> {
+) -> Option<Advice> {
     let version = observation.version_name(&record.version);
     let times = remark_on_times(observation);
     let text = match record.verdict.as_ref()? {
         failed @ Verdict::Fails(_) if caveats.was_overloaded => {
-            format!("the release of {version} is withdrawn: {}", failed.reason_with(caveats))
+            advise!("the release of {version} is withdrawn: {}", failed.reason_with(caveats))
         }
         Verdict::Fails(why) if observation.renewal().is_some() => {
             let why = why.describe(caveats);
-            format!("the renewal has stopped, and {version} stays in use: {why}{times}")
+            advise!("the renewal has stopped, and {version} stays in use: {why}{times}")
         }
         Verdict::Fails(why) => {
             let why = why.describe(caveats);
             let why = format!("{why}{}{times}", remark_on_share(record, observation));
-            NotReleased::Rejected { version, why }.to_string()
+            NotReleased::Rejected { version, why }.to_advice()
         }
         // The plan and the end of the release say why the version was not checked.
         Verdict::NotChecked(_) => {
-            format!("{version} passes the health check, and is in use now{times}")
+            advise!("{version} passes the health check, and is in use now{times}")
         }
         works @ Verdict::Works { .. } => {
-            format!("{version} is in use now, and {}{times}", works.describe(caveats))
+            advise!("{version} is in use now, and {}{times}", works.describe(caveats))
         }
     };
     Some(text)
@@ -358,20 +361,19 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Mes
     match &record.verdict {
         Some(unchecked @ Verdict::NotChecked(_)) => {
             let why = unchecked.reason_with(caveats);
-            text = Message::new(format!("{text}, but is {}: {why}", unchecked.word()))
-                .with_remarks(&caveats.remarks());
+            text = Message::new(advise!("{}, but is {}: {why}", text, unchecked.word()))
+                .with_remarks(caveats.remarks());
         }
         Some(Verdict::Works { .. } | Verdict::Fails(ReleaseFailure::Strict)) => {
-            text = text.with_remarks(&caveats.remarks());
+            text = text.with_remarks(caveats.remarks());
         }
         Some(Verdict::Fails(_)) | None => {}
     }
-    text.with_remarks(&remark_on_base(observation, spec))
-        .with_remarks(&remark_on_stuck(observation))
+    text.with_remarks(remark_on_base(observation, spec)).with_remarks(remark_on_stuck(observation))
 }
 
 /// Like [`describe_end`], for a list of events that already shows the verdict.
-pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec) -> String {
+pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec) -> Advice {
     if let (Some(release), Some(record)) = (&observation.release, observation.release_record())
         && record.has_failed()
         && observation.renewal().is_none()
@@ -379,9 +381,9 @@ pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec
         let in_use = observation.version_name(&release.in_use);
         let failed = observation.version_name(&record.version);
         let base = remark_on_base(observation, spec);
-        return format!("{in_use} is in use again, instead of {failed}{base}");
+        return advise!("{in_use} is in use again, instead of {failed}{}", base);
     }
-    describe_end(observation, spec).to_string()
+    describe_end(observation, spec).to_advice()
 }
 
 /// Like [`describe_end`], without the reason. `None` unless this version was rejected.
@@ -402,11 +404,11 @@ pub(crate) fn describe_rejection(
         remark_on_cause(&record, observation)
     };
     let fate = observation.caveats(&record).fate();
-    let rejection = Message::new(format!("{name} was {fate}")).with_remarks(&remarks);
+    let rejection = Message::new(format!("{name} was {fate}")).with_remarks(remarks);
     Some(
         rejection
-            .with_remarks(&remark_on_base(observation, spec))
-            .with_remarks(&remark_on_stuck(observation)),
+            .with_remarks(remark_on_base(observation, spec))
+            .with_remarks(remark_on_stuck(observation)),
     )
 }
 
@@ -419,28 +421,32 @@ fn remark_on_cause(record: &ReleaseRecord, observation: &Observation) -> String 
 }
 
 /// Names in a further sentence the droplets that a rollback has not waited for.
-fn remark_on_stuck(observation: &Observation) -> String {
+fn remark_on_stuck(observation: &Observation) -> Advice {
     let stuck = observation.set_aside();
     if stuck.is_empty() {
-        return String::new();
+        return Advice::default();
     }
     let names = short_list(&stuck, |member| member.droplet.name.clone());
     let verb = if stuck.len() == 1 { "is" } else { "are" };
-    format!(". {names} {verb} stuck and still billed: `dropscale status` says why")
+    advise!(". {names} {verb} stuck and still billed: {} says why", dropscale("status"))
 }
 
 /// Says in further sentences which other version the base droplet serves. Otherwise it is empty.
-fn remark_on_base(observation: &Observation, spec: &ClusterSpec) -> String {
-    let Some(base) = observation.outdated_base() else { return String::new() };
+fn remark_on_base(observation: &Observation, spec: &ClusterSpec) -> Advice {
+    let Some(base) = observation.outdated_base() else { return Advice::default() };
     let served = match observation.base_image() {
         Some(image) => observation.image_label(image),
         None => "its own version".to_owned(),
     };
-    let mut text = format!(". The base droplet {} still serves {served}", base.droplet.name);
+    let mut text = advise!(". The base droplet {} still serves {served}", base.droplet.name);
     if observation.runs_rejected(base)
         && let Some(command) = command_to_retire_base(observation, spec)
     {
-        text = format!("{text}. To let a clone take its place, run `{command} --retire-base`");
+        text = advise!(
+            "{}. To let a clone take its place, run {}",
+            text,
+            command.and("--retire-base")
+        );
     }
     text
 }
@@ -480,7 +486,7 @@ fn describe_result(
             return Message::new(format!(
                 "{failed} was rejected, so {name} is in use again: {why}"
             ))
-            .with_remarks(&remark_on_cause(record, observation));
+            .with_remarks(remark_on_cause(record, observation));
         }
         (_, ReleaseKind::Cancel | ReleaseKind::Undo) => format!("{name} is in use again"),
         _ if all == 0 => format!("{name} is in use"),
@@ -514,6 +520,6 @@ impl Deployment {
             return describe_end(observation, spec);
         }
         Message::new(format!("{name} is in use, but does not serve everywhere"))
-            .and("`dropscale doctor` says why")
+            .and(advise!("{} says why", dropscale("doctor")))
     }
 }

@@ -17,7 +17,7 @@ use crate::model::cluster::{
     ClusterSpec, Image, Member, Observation, Release, ReleaseKind, ReleaseState, Role, Version,
 };
 use crate::model::policy::Refusal;
-use crate::util::advice;
+use crate::util::advice::{self, ShellCommand};
 
 /// A release that a person starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,7 +120,7 @@ impl Deployment {
     }
 
     /// Returns the command that asks for the same once its new snapshot exists.
-    pub(crate) fn command(&self) -> String {
+    pub(crate) fn command(&self) -> ShellCommand {
         let mut arguments = vec!["deploy", &self.snapshot];
         let size = &self.release.other.size;
         if *size != self.release.in_use.size {

@@ -2,58 +2,79 @@
 //! can be run late or twice, because it never affects another version.
 
 use crate::model::cluster::{
-    ClusterSpec, Image, Observation, Release, ReleaseKind, ReleaseState, Version,
+    Advice, ClusterSpec, Image, Observation, Release, ReleaseKind, ReleaseState, ToAdvice, Version,
+    advise,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{Deployment, Rollout, rollback_command};
+use crate::util::advice::{ShellCommand, dropscale};
 use crate::util::suggest::did_you_mean;
 
 /// Why `rollback --from` starts no rollback.
 #[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoRollback {
-    #[error("there is no snapshot {name:?}{suggestion}. A deleted snapshot is known by its ID")]
     UnknownName { name: String, suggestion: String },
 
-    #[error("{name} was already {rejection}")]
     Rejected { name: String, rejection: String },
-    #[error("{name} was already superseded by {in_use}")]
     Superseded { name: String, in_use: String },
-    #[error("{name} is neither on trial nor in use, and no release of it is recorded")]
     NotReleased { name: String },
 
-    #[error(
-        "{name} stands for the newest snapshot (ID {newest}), but an older snapshot with that name \
-         is serving. To roll that one back, run `{command}`"
-    )]
-    NamesakeServes { name: String, newest: u64, command: String },
-    #[error(
-        "the last renewal or resize of {name} was already rolled back, and {name} stays in use. To \
-         leave it, release another snapshot with `dropscale deploy NAME`"
-    )]
+    NamesakeServes { name: String, newest: u64, command: ShellCommand },
     ChangeWithdrawn { name: String },
-    #[error(
-        "{name} is in use, but {next} is on trial to replace it. Wait for the verdict, or roll \
-         {next} back first with `{command}`"
-    )]
-    OtherHasCanary { name: String, next: String, command: String },
-    #[error("{name} is in use, but a rollback to it is still running. Wait for its end")]
+    OtherHasCanary { name: String, next: String, command: ShellCommand },
     OtherRollingBack { name: String },
-    #[error(
-        "{name} is in use, but no earlier version is recorded. `dropscale deploy NAME` releases \
-         any snapshot"
-    )]
     NoEarlierVersion { name: String },
-    #[error(
-        "{name} is in use, but the version before it, {previous}, was {rejection}. `dropscale \
-         deploy NAME` releases any snapshot"
-    )]
     EarlierRejected { name: String, previous: String, rejection: String },
-    #[error(
-        "the base droplet has lost the tags of the release. Put them back first with `dropscale \
-         doctor --fix`"
-    )]
     TagsLost,
+}
+
+impl ToAdvice for NoRollback {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::UnknownName { name, suggestion } => advise!(
+                "there is no snapshot {name:?}{suggestion}. A deleted snapshot is known by its ID"
+            ),
+            Self::Rejected { name, rejection } => advise!("{name} was already {rejection}"),
+            Self::Superseded { name, in_use } => {
+                advise!("{name} was already superseded by {in_use}")
+            }
+            Self::NotReleased { name } => {
+                advise!("{name} is neither on trial nor in use, and no release of it is recorded")
+            }
+            Self::NamesakeServes { name, newest, command } => advise!(
+                "{name} stands for the newest snapshot (ID {newest}), but an older snapshot with \
+                 that name is serving. To roll that one back, run {}",
+                command
+            ),
+            Self::ChangeWithdrawn { name } => advise!(
+                "the last renewal or resize of {name} was already rolled back, and {name} stays \
+                 in use. To leave it, release another snapshot with {}",
+                dropscale("deploy NAME")
+            ),
+            Self::OtherHasCanary { name, next, command } => advise!(
+                "{name} is in use, but {next} is on trial to replace it. Wait for the verdict, or \
+                 roll {next} back first with {}",
+                command
+            ),
+            Self::OtherRollingBack { name } => {
+                advise!("{name} is in use, but a rollback to it is still running. Wait for its end")
+            }
+            Self::NoEarlierVersion { name } => advise!(
+                "{name} is in use, but no earlier version is recorded. {} releases any snapshot",
+                dropscale("deploy NAME")
+            ),
+            Self::EarlierRejected { name, previous, rejection } => advise!(
+                "{name} is in use, but the version before it, {previous}, was {rejection}. {} \
+                 releases any snapshot",
+                dropscale("deploy NAME")
+            ),
+            Self::TagsLost => advise!(
+                "the base droplet has lost the tags of the release. Put them back first with {}",
+                dropscale("doctor --fix")
+            ),
+        }
+    }
 }
 
 impl NoRollback {

@@ -1,20 +1,33 @@
 //! Without `--retire-base`, a base droplet only leaves where that finishes the job of a release, and
 //! cannot block it.
 
-use crate::model::cluster::{ClusterSpec, Member, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, Member, Observation, ToAdvice, advise};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Rollout;
 use crate::model::release::rollout::LASTING;
 
 /// Why no clone can take the place of the base droplet. It is displayed as what follows its name.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum RetirementObstacle {
-    #[error("cannot be taken out, because the cluster has no load balancer. Update it by hand")]
     NoLoadBalancer,
-    #[error("cannot leave the load balancer, which selects the cluster's tag. Update it by hand")]
     SelectedByTag,
-    #[error("cannot leave until there is room for one more clone: {0}")]
     NoRoom(Refusal),
+}
+
+impl ToAdvice for RetirementObstacle {
+    fn to_advice(&self) -> Advice {
+        match self {
+            Self::NoLoadBalancer => advise!(
+                "cannot be taken out, because the cluster has no load balancer. Update it by hand"
+            ),
+            Self::SelectedByTag => advise!(
+                "cannot leave the load balancer, which selects the cluster's tag. Update it by hand"
+            ),
+            Self::NoRoom(refusal) => {
+                advise!("cannot leave until there is room for one more clone: {}", refusal)
+            }
+        }
+    }
 }
 
 impl RetirementObstacle {

@@ -1,20 +1,19 @@
 //! Why a release cannot go on, and the way out.
 
-use std::fmt;
-
-use crate::model::cluster::{Advice, Member, Problem};
+use crate::model::cluster::{Advice, Member, Problem, ToAdvice, advise};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::Rollout;
 use crate::model::release::advice::AdvisedCommand;
+use crate::util::advice::{ShellCommand, dropscale};
 
 /// Why a release cannot go on.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Blockage {
     pub refusal: Refusal,
     /// The words that precede the command. Empty if the refusal already says what to do.
-    advice: &'static str,
+    advice: Advice,
     /// The command that lets the release continue or end, if dropscale has one.
-    pub command: Option<String>,
+    pub command: Option<ShellCommand>,
     /// `command`, together with whether it stays harmless and whether it is a rollback.
     advised: Option<AdvisedCommand>,
 }
@@ -23,31 +22,31 @@ impl Blockage {
     /// Says what to do at this moment. Empty if the reason says it.
     pub(crate) fn way_out(&self) -> Advice {
         match &self.advised {
-            Some(command) => Advice::new(self.advice).then(" ").name(command.remedy()),
-            None => self.advice.into(),
+            Some(command) => self.advice.clone().then(" ").name(command.remedy()),
+            None => self.advice.clone(),
         }
     }
 
     /// Like [`Self::way_out`], for a message that may be read later.
-    pub(crate) fn lasting_way_out(&self) -> String {
-        let Some(command) = &self.advised else { return self.advice.to_owned() };
-        format!("{} {}", self.advice, command.for_later())
+    pub(crate) fn lasting_way_out(&self) -> Advice {
+        let Some(command) = &self.advised else { return self.advice.clone() };
+        advise!("{} {}", self.advice, command.for_later())
     }
 }
 
 #[derive(Default)]
 struct WayOut {
-    advice: &'static str,
+    advice: Advice,
     command: Option<AdvisedCommand>,
 }
 
 impl WayOut {
-    fn advise(advice: &'static str) -> Self {
-        Self { advice, command: None }
+    fn advise(advice: impl Into<Advice>) -> Self {
+        Self { advice: advice.into(), command: None }
     }
 
     fn run(advice: &'static str, command: AdvisedCommand) -> Self {
-        Self { advice, command: Some(command) }
+        Self { advice: advice.into(), command: Some(command) }
     }
 
     fn into_blockage(self, refusal: Refusal) -> Blockage {
@@ -64,16 +63,16 @@ impl From<Refusal> for Blockage {
 
 impl From<Blockage> for Refusal {
     fn from(blockage: Blockage) -> Self {
-        match crate::util::text::capitalize(&blockage.lasting_way_out()) {
+        match blockage.lasting_way_out().capitalized() {
             way_out if way_out.is_empty() => blockage.refusal,
             way_out => NotReleased::Blocked { why: Box::new(blockage.refusal), way_out }.into(),
         }
     }
 }
 
-impl fmt::Display for Blockage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Refusal::from(self.clone()).fmt(f)
+impl ToAdvice for Blockage {
+    fn to_advice(&self) -> Advice {
+        Refusal::from(self.clone()).to_advice()
     }
 }
 
@@ -93,10 +92,10 @@ impl Rollout<'_> {
             Refusal::NotReleased(NotReleased::Detached { name }) => self.advise_on_detached(name),
             Refusal::NotReleased(NotReleased::Untagged { id, .. }) => WayOut::run(
                 "to add it, run",
-                AdvisedCommand::lasting(format!(
+                AdvisedCommand::lasting(ShellCommand::Other(format!(
                     "doctl compute droplet tag {id} --tag-name {}",
                     self.spec.tag
-                )),
+                ))),
             ),
             Refusal::NotReleased(NotReleased::GaveUp { .. }) => {
                 WayOut::run("release another version, or try again with", again)
@@ -146,7 +145,7 @@ impl Rollout<'_> {
             .replacements()
             .find(|clone| clone.droplet.name == name && !clone.attached);
         let command = detached.map(|clone| self.droplet_command("attach", clone));
-        WayOut { advice: "to put it back, run", command }
+        WayOut { advice: "to put it back, run".into(), command }
     }
 
     fn advise_on_unread_health(&self) -> WayOut {
@@ -178,7 +177,7 @@ impl Rollout<'_> {
         }
         WayOut::run(
             "name another snapshot, or take a new one with",
-            AdvisedCommand::for_now("dropscale deploy"),
+            AdvisedCommand::for_now(dropscale("deploy")),
         )
     }
 
@@ -195,7 +194,7 @@ impl Rollout<'_> {
             ),
             Refusal::AtMaximum { .. } => WayOut::run("to make room, run", self.limits_command()),
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
-                WayOut::advise("release another one with `dropscale deploy NAME`")
+                WayOut::advise(advise!("release another one with {}", dropscale("deploy NAME")))
             }
             _ => self.make_room(&refusal),
         };
@@ -232,7 +231,7 @@ impl Rollout<'_> {
     fn limits_command(&self) -> AdvisedCommand {
         let missing = self.policy.min.saturating_sub(self.observation.serving().count());
         let max = self.policy.max.max(self.observation.count() + missing + 1);
-        AdvisedCommand::lasting(format!("dropscale limits --max {max} --until 6h"))
+        AdvisedCommand::lasting(dropscale(format!("limits --max {max} --until 6h")))
     }
 
     fn droplet_command(&self, command: &str, member: &Member) -> AdvisedCommand {

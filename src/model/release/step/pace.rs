@@ -11,8 +11,8 @@ use jiff::Timestamp;
 
 use super::batches::CANARY_HALF_STEPS;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation, elapsed,
-    format_time_left,
+    Advice, ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation,
+    advise, elapsed, format_time_left,
 };
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::{Policy, RemainingLoad, usage_of_smallest};
@@ -20,6 +20,7 @@ use crate::model::release::rollout::{LASTING, TEMPORARY};
 use crate::model::release::verdict::evidence::ResponseVerdict;
 use crate::model::release::verdict::{CHECKS, passed_checks};
 use crate::model::release::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
+use crate::util::advice::dropscale;
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
@@ -82,12 +83,12 @@ pub(crate) fn next_paced_step(
 
 impl PacedStep {
     /// Describes it in sentences, without the last full stop.
-    pub fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+    pub fn describe(&self, observation: &Observation, spec: &ClusterSpec) -> Advice {
         match self {
             Self::Go(step) => step.describe(observation, spec),
             Self::Forced(action, load) => {
                 let step = NextStep::Do(action.clone()).describe(observation, spec);
-                format!("{step}. The release goes on one droplet at a time, because {load}")
+                advise!("{}. The release goes on one droplet at a time, because {load}", step)
             }
             Self::Postponed(wait) => wait.describe(observation),
         }
@@ -112,9 +113,9 @@ impl From<PacedStep> for NextStep {
 }
 
 impl LoadWait {
-    pub fn describe(&self, observation: &Observation) -> String {
+    pub fn describe(&self, observation: &Observation) -> Advice {
         let time_left = format_time_left(self.time_left);
-        let mut text = match &self.postponed {
+        let text = match &self.postponed {
             PostponedStep::Verdict { end } => {
                 let end = match end {
                     CanaryEnd::NotChecked => "its trial ends as not checked",
@@ -135,9 +136,9 @@ impl LoadWait {
             ),
         };
         if self.awaits_person {
-            text.push_str(". To make room now, run `dropscale up`");
+            return advise!("{text}. To make room now, run {}", dropscale("up"));
         }
-        text
+        text.into()
     }
 }
 

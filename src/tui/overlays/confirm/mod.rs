@@ -26,7 +26,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Kind, PlannedDroplets};
 use crate::control::worker::{Command, WaitingChange};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, ToAdvice};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::tui::status::removal::OwnRemoval;
@@ -259,7 +259,7 @@ impl Confirm {
         let refusal = if dialog.button.is_some() { context.state.refusal() } else { None };
         if let Some(refusal) = &refusal {
             dialog.button = None;
-            dialog.warnings.insert(0, capitalize(&refusal.to_string()));
+            dialog.warnings.insert(0, capitalize(&refusal.to_advice().plain()));
         }
         // Only a dry run lists the API requests.
         if refusal != Some(Refusal::DryRun) {

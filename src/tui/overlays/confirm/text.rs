@@ -8,7 +8,7 @@ use crate::control::scaling::{
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
-use crate::model::cluster::{DropletId, PROTECT_TAG};
+use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
 use crate::model::findings::Place;
 use crate::model::policy::{ScalingAction, Warning};
 use crate::model::release::UnneededSnapshot;
@@ -195,14 +195,14 @@ pub(in crate::tui::overlays) fn opposite_advice(context: &Context, kind: Kind) -
 /// Returns the warnings of a plan as sentences, and one more if the API is failing.
 pub(in crate::tui::overlays) fn warnings(
     context: &Context,
-    mut warnings: Vec<String>,
+    mut warnings: Vec<Advice>,
 ) -> Vec<String> {
     let cluster = context.cluster;
     if matches!(cluster.connection, ConnectionState::Failing { .. }) {
-        warnings.push("the API is failing, so this may be outdated and may not work".to_owned());
+        warnings.push("the API is failing, so this may be outdated and may not work".into());
     }
 
-    warnings.iter().map(|warning| context.complete(&context.sentence(warning))).collect()
+    warnings.iter().map(|warning| context.sentence(&context.complete(warning))).collect()
 }
 
 fn limit_warning(context: &Context, absent: DropletId) -> Option<Warning> {
@@ -243,12 +243,12 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         change => Operation::requested(change),
     };
 
-    let mut cautions = Vec::from_iter(opposite_advice(context, kind));
+    let mut cautions = Vec::from_iter(opposite_advice(context, kind).map(Advice::from));
     let leaving = change.absent_droplet();
     cautions.extend(context.cluster.warnings_in_turn(&plan.warnings, leaving.as_slice()));
     let effect = if let Some(outline) = &plan.text.outline {
-        cautions.extend(outline.warnings.iter().map(|warning| context.advise(warning)));
-        cautions.extend(UnneededSnapshot::describe_deletion(&deleted));
+        cautions.extend(outline.warnings.iter().map(|warning| context.advise(warning).into()));
+        cautions.extend(UnneededSnapshot::describe_deletion(&deleted).map(Advice::from));
         outline.to_string()
     } else {
         context.advise(&plan.text.effect())

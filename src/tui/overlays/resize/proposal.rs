@@ -7,7 +7,7 @@ use super::choice::{Choice, Start, Wanted};
 use super::keep::Keep;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Plan, PlannedDroplets, Resize};
-use crate::model::cluster::{DropletId, Member, TemporaryLimits};
+use crate::model::cluster::{DropletId, Member, TemporaryLimits, ToAdvice};
 use crate::model::policy::Refusal;
 use crate::tui::view::Context;
 use crate::util::amount::plural;
@@ -177,7 +177,7 @@ impl<'a> Proposal<'a> {
     fn find_obstacle(&self, context: &Context) -> Option<String> {
         let plan = self.plan()?;
         if let Some(refusal) = context.state.refusal() {
-            return Some(refusal.to_string());
+            return Some(refusal.to_advice().plain());
         }
         if self.start.expected.lacks_id(plan) {
             let text = "a new clone has no ID yet. You can confirm as soon as DigitalOcean has \

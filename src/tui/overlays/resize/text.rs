@@ -11,7 +11,7 @@ use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Kind, OperationState, Plan, PlannedDroplets, Selection};
 use crate::control::worker::{StartTime, WaitingChange};
 use crate::model::cluster::{
-    Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
+    Advice, Cost, DropletId, Member, Metric, Remedy, ToAdvice, advise, format_duration, short_list,
 };
 use crate::model::policy::{
     CapacityEstimate, CapacitySource, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
@@ -361,7 +361,7 @@ impl<'a> Text<'a> {
     }
 
     /// Warns of a load that is close to an overload, which the table would name itself.
-    fn tight_load(&self) -> Option<String> {
+    fn tight_load(&self) -> Option<Advice> {
         if self.is_dangerous() {
             return None;
         }
@@ -370,7 +370,7 @@ impl<'a> Text<'a> {
         let leaving = leaving_now(self.proposal)?;
         let assessment = self.context.cluster.assessment()?;
         let observation = cluster.observation()?;
-        Some(assessment.removal_warning(leaving, observation, &cluster.policy)?.to_string())
+        Some(assessment.removal_warning(leaving, observation, &cluster.policy)?.to_advice())
     }
 
     fn advice(&self) -> Vec<Line<'static>> {
@@ -385,7 +385,7 @@ impl<'a> Text<'a> {
             let mut texts = Vec::new();
             // The expected load shows already that an addition is not needed.
             if self.load.is_none() || self.proposal.removed() > 0 {
-                texts.extend(opposite_advice(self.context, plan.change.kind()));
+                texts.extend(opposite_advice(self.context, plan.change.kind()).map(Advice::from));
             }
             texts.extend(self.tight_load());
             for clone in plan.existing() {
@@ -393,7 +393,7 @@ impl<'a> Text<'a> {
                     self.context.cluster.checks().flat_map(OperationState::droplets);
                 if self.context.is_held(clone.droplet) && !own_checks.any(|id| id == clone.droplet)
                 {
-                    texts.push(format!("another command is working on {}", clone.name));
+                    texts.push(advise!("another command is working on {}", clone.name));
                 }
             }
             let leaving: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
@@ -407,7 +407,9 @@ impl<'a> Text<'a> {
         if let Some(Refusal::AtMaximum { .. }) = self.proposal.limit()
             && let Some(limit) = self.proposal.start.expected.limit_beyond_maximum()
         {
-            lines.push(format!("A higher maximum would not help, because {limit}.").into());
+            lines.push(
+                advise!("A higher maximum would not help, because {}.", limit).plain().into(),
+            );
         } else if self.proposal.exceeds_limits() {
             lines.push(format!("To change the limits, {}.", self.way_to_limits()).into());
         }

@@ -171,7 +171,7 @@ impl AccountPage {
         let group = context.state.cluster(selected.group).group.as_ref()?;
         let account = context.state.account.as_ref()?;
         let command = account.resources.init_command(group, selected.droplet)?;
-        Some(command + &context.options.command_flags)
+        Some(command.with_flags(&context.options.command_flags).plain())
     }
 }
 

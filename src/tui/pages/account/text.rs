@@ -33,9 +33,9 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     let mut warnings = Vec::new();
     for problem in context.problems().iter() {
         if problem.level == Level::Error {
-            lines.push(Line::from(vec![theme.mark(Level::Error), problem.what.clone().into()]));
+            lines.push(Line::from(vec![theme.mark(Level::Error), problem.what.plain().into()]));
         } else {
-            warnings.push(problem.what.clone());
+            warnings.push(problem.what.plain());
         }
     }
 

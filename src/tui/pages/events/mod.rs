@@ -21,9 +21,10 @@ use self::headline::headline;
 use self::recorded::{all_events, is_count_change, last_events};
 use self::rows::{EventRow, Place, fold, join_operations};
 use crate::config::keymap::{KeyAction, PageName};
+use crate::control::recording::restore_advice;
 use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{Advice, DropletId};
 use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::export::report::markdown;
@@ -33,7 +34,7 @@ use crate::tui::widgets::{
     RowSelection, Timeline, draw_moment, draw_notes, draw_placeholder, note, panel, sample_near,
     wrap,
 };
-use crate::util::advice::add_flags;
+
 use crate::util::amount::plural;
 use crate::util::text::contains_ignoring_case;
 
@@ -175,7 +176,7 @@ fn incidents<'a>(context: &Context<'a>) -> &'a [Incident] {
 
 fn matches(event: &Event, context: &Context) -> bool {
     let wanted = context.filter.trim().to_lowercase();
-    wanted.is_empty() || contains_ignoring_case(&event.text(), &wanted)
+    wanted.is_empty() || contains_ignoring_case(&event.text().plain(), &wanted)
 }
 
 /// Returns the moment that shows a row best.
@@ -415,7 +416,11 @@ impl EventsPage {
                     .into_iter()
                     .rev()
                     .filter(|event| (from..=to + 1).contains(&event.at.as_second()));
-                EventDetails::of_incident(row.event, incident.headline(), events.collect())
+                EventDetails::of_incident(
+                    row.event,
+                    restore_advice(&incident.headline()),
+                    events.collect(),
+                )
             }
             Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.end),
         };
@@ -531,10 +536,10 @@ impl View for EventsPage {
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
         let Some(row) = self.selected(context) else { return Vec::new() };
         let text = match (row.place, self.incident(context)) {
-            (Place::Heading(_), Some(incident)) => incident.headline(),
-            _ => row.events().map(Event::text).collect::<Vec<_>>().join(". "),
+            (Place::Heading(_), Some(incident)) => restore_advice(&incident.headline()),
+            _ => Advice::join(row.events().map(Event::text), ". "),
         };
-        vec![("event", add_flags(&text, &context.command_flags()))]
+        vec![("event", text.with_flags(&context.command_flags()).plain())]
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {

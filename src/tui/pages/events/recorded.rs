@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
+use crate::control::recording::restore_advice;
 use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent, time};
 use crate::control::worker::{Event, EventKind, Witness};
 use crate::model::cluster::DropletId;
@@ -98,14 +99,14 @@ pub fn is_of_final_logs(event: &Event) -> bool {
 pub fn heading(incident: &Incident) -> Event {
     let level = incident.level;
     let droplet = incident.droplets.first().copied();
-    let kind = EventKind::Finding { level, droplet, text: incident.summary() };
+    let kind = EventKind::Finding { level, droplet, text: restore_advice(&incident.summary()) };
     Event::new(id(HEADING, incident.at, 0), incident.at, kind)
 }
 
 /// Returns the steps of an incident as events, the newest first.
 pub fn steps(incident: &Incident) -> Vec<Event> {
     let steps = incident.steps.iter().cloned().map(|IncidentStep { at, level, droplet, text }| {
-        (at, EventKind::Finding { level, droplet, text })
+        (at, EventKind::Finding { level, droplet, text: restore_advice(&text) })
     });
     assign_ids(STEP, steps)
 }
@@ -129,5 +130,9 @@ fn id(source: u64, at: Timestamp, place: u64) -> u64 {
 
 fn describe_final_logs(logs: &FinalLogs) -> EventKind {
     let level = if logs.log.is_empty() { Level::Warning } else { Level::Info };
-    EventKind::Finding { level, droplet: Some(DropletId(logs.droplet)), text: logs.summary() }
+    EventKind::Finding {
+        level,
+        droplet: Some(DropletId(logs.droplet)),
+        text: restore_advice(&logs.summary()),
+    }
 }

@@ -12,12 +12,11 @@ use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{Event, EventKind};
-use crate::model::cluster::{DropletId, ScalingRecord};
+use crate::model::cluster::{Advice, DropletId, ScalingRecord};
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
 use crate::tui::widgets::{shorten, wrap};
-use crate::util::text::clean;
 
 #[derive(Debug, Clone)]
 pub struct EventRow {
@@ -39,9 +38,9 @@ pub enum Place {
 struct Wording<'a> {
     /// The event whose symbol the row has.
     marked_by: &'a Event,
-    text: String,
+    text: Advice,
     /// What is added if there is room.
-    extra: &'a str,
+    extra: String,
 }
 
 impl EventRow {
@@ -72,24 +71,25 @@ impl EventRow {
             // The row is a single event. A recovery mostly follows a harmless interruption.
             let text = match &start.kind {
                 EventKind::OperationStarted { kind, .. } if *kind == Kind::Recover => {
-                    "Continuing an earlier operation".to_owned()
+                    "Continuing an earlier operation".into()
                 }
                 _ => start.text(),
             };
-            return Wording { marked_by: start, text, extra: "" };
+            return Wording { marked_by: start, text, extra: String::new() };
         };
         let EventKind::OperationEnded { outcome: Outcome::Done(result), .. } = &end.kind else {
             // The operation has not succeeded, and its end says why.
-            return Wording { marked_by: end, text: end.text(), extra: "" };
+            return Wording { marked_by: end, text: end.text(), extra: String::new() };
         };
 
+        let sentence = |text: Advice| text.into_sentence(context.cluster.observation());
         if matches!(kind.whole(), Kind::Up | Kind::Down) {
-            Wording { marked_by: start, text: context.sentence(reason), extra: result }
+            Wording { marked_by: start, text: sentence(reason.clone()), extra: result.plain() }
         } else if *kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
-            Wording { marked_by: end, text: context.sentence(result), extra: "" }
+            Wording { marked_by: end, text: sentence(result.into()), extra: String::new() }
         } else {
-            Wording { marked_by: end, text: context.sentence(result), extra: reason }
+            Wording { marked_by: end, text: sentence(result.into()), extra: reason.plain() }
         }
     }
 
@@ -105,7 +105,7 @@ impl EventRow {
             if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let free_width = usize::from(width).saturating_sub(line.width() + count.width());
         let is_heading = matches!(self.place, Place::Heading(_));
-        let text = context.complete(&clean(&text));
+        let text = context.complete(text.cleaned());
         let text = context.highlight(if is_heading { text.bold() } else { text.into() });
         let text = shorten(text, free_width, theme);
 
@@ -113,7 +113,7 @@ impl EventRow {
         let gap = "  ";
         let width_with_extra = text.width() + gap.len() + extra.width();
         let shows_extra = !extra.is_empty() && width_with_extra <= free_width;
-        let suffix = if shows_extra { format!("{gap}{}", fit(extra, free_width)) } else { count };
+        let suffix = if shows_extra { format!("{gap}{}", fit(&extra, free_width)) } else { count };
 
         line.spans.extend(text.spans);
         line.spans.extend(context.highlight(Span::styled(suffix, theme.label)).spans);
@@ -132,7 +132,7 @@ impl EventRow {
         let theme = context.theme();
         let mut first = self.prefix(end, context);
         let free_width = usize::from(width).saturating_sub(first.width());
-        let mut text = context.highlight(context.complete(&clean(&end.text())));
+        let mut text = context.highlight(context.complete(end.text()));
         // `wrap` would take the first span for a label, and indent the rest by its width.
         text.spans.insert(0, Span::raw(""));
         let wrapped = wrap(&text, u16::try_from(free_width).ok()?);

@@ -251,7 +251,7 @@ impl<'a> Comparison<'a> {
                     title: "Last failure".to_owned(),
                     note: clock(event.at, &context.options.zone),
                     lines: wrap(
-                        &context.highlight(context.complete(&context.sentence(text))),
+                        &context.highlight(context.sentence(&context.complete(text))),
                         width,
                     ),
                 });

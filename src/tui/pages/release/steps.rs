@@ -74,7 +74,7 @@ impl Comparison<'_> {
             || has_caveats
             || matches!(self.record.verdict, Some(Verdict::NotChecked(_)));
         if has_advice && matches!(progress.step, NextStep::Ended) {
-            return format!("{}.", context.complete(&context.sentence(&progress.text))).into();
+            return format!("{}.", context.sentence(&context.complete(&progress.text))).into();
         }
 
         let mut sentences = Vec::new();
@@ -103,7 +103,7 @@ impl Comparison<'_> {
         {
             if running.is_release_step && is_attaching(&self.context) {
                 let step = NextStep::Do(StepAction::ReturnBase);
-                return Some(step.describe(self.observation, &self.context.cluster.spec));
+                return Some(step.describe(self.observation, &self.context.cluster.spec).plain());
             }
             if !running.state.kind.is_of_release() {
                 return Some(format!("{} first", running.title));
@@ -123,7 +123,7 @@ impl Comparison<'_> {
             return None;
         }
         let command = command_to_retire_base(self.observation, &self.context.cluster.spec)?;
-        let retire = Remedy::Command(format!("{command} --retire-base"));
+        let retire = Remedy::Command(command.and("--retire-base"));
         Some(self.context.advise(&Advice::new(". To let a clone take its place, ").run(retire)))
     }
 

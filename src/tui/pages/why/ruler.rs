@@ -7,7 +7,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Panel;
-use crate::model::cluster::{Busy, Metric, elapsed, format_duration};
+use crate::model::cluster::{Advice, Busy, Metric, ToAdvice, advise, elapsed, format_duration};
 use crate::model::policy::{
     CapacityEstimate, CapacitySource, Decision, Hold, HoldCause, HoldEnd, Refusal, Ruler, Side,
     format_estimate,
@@ -181,9 +181,9 @@ fn remarks(context: &Context, ruler: &Ruler) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for (arrow, side) in [("▼ ", &ruler.removal), ("▲ ", &ruler.addition)] {
         let mut parts = Vec::from_iter(side.hold.as_ref().map(|hold| describe_hold(hold, context)));
-        parts.extend(describe_conditions(side));
+        parts.extend(describe_conditions(side).map(Advice::from));
         if !parts.is_empty() {
-            let text = context.complete(&parts.join(", and "));
+            let text = context.complete(Advice::join(parts, ", and "));
             lines.push(context.highlight(vec![Span::styled(arrow, theme.capacity), text.into()]));
         }
     }
@@ -197,17 +197,17 @@ fn remarks(context: &Context, ruler: &Ruler) -> Vec<Line<'static>> {
     lines
 }
 
-fn describe_hold(Hold { cause: why, end }: &Hold, context: &Context) -> String {
+fn describe_hold(Hold { cause: why, end }: &Hold, context: &Context) -> Advice {
     match *end {
         HoldEnd::At(at) if elapsed(context.now, at) < SOON => {
-            format!("{why} until {}", clock(at, &context.options.zone))
+            advise!("{} until {}", why, clock(at, &context.options.zone))
         }
-        HoldEnd::At(at) => format!("{why} until {}", format_end(at, context)),
-        HoldEnd::Latest(at) => format!("{why}, until {} at the latest", format_end(at, context)),
+        HoldEnd::At(at) => advise!("{} until {}", why, format_end(at, context)),
+        HoldEnd::Latest(at) => advise!("{}, until {} at the latest", why, format_end(at, context)),
         HoldEnd::Open if matches!(why, HoldCause::Refused(Refusal::AtMaximum { .. })) => {
-            format!("{why}{}", describe_idle_droplets(context))
+            advise!("{}{}", why, describe_idle_droplets(context))
         }
-        HoldEnd::Open => why.to_string(),
+        HoldEnd::Open => why.to_advice(),
     }
 }
 

@@ -7,6 +7,7 @@ use dropscale::cluster::PROTECT_TAG;
 use dropscale::config::parse_str;
 use dropscale::model::findings::{Finding, FindingKind, findings};
 use dropscale::simulator::World;
+use dropscale::util::advice::ShellCommand;
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -166,7 +167,8 @@ impl RandomRun {
 
     fn end_removal(&self, finding: &Finding, world: &mut World) -> Option<(&'static str, u64)> {
         let (id, queue) = (finding.droplet?.0, &mut *lock(&self.workers.queue));
-        let words: Vec<&str> = finding.command.iter().flat_map(|line| line.split(' ')).collect();
+        let line = finding.command.as_ref().map(ShellCommand::plain);
+        let words: Vec<&str> = line.iter().flat_map(|line| line.split(' ')).collect();
         if let ["doctl", "compute", "droplet", "untag", id, "--tag-name", tag] = words[..] {
             let id = id.parse().unwrap();
             world.untag_droplet(tag, id).ok()?;

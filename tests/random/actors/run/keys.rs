@@ -83,7 +83,7 @@ impl Interface {
         let mut promised = Vec::new();
         for event in events().iter().filter(|event| Some(event.id) > last_known) {
             if let EventKind::Finding { droplet: Some(id), text, .. } = &event.kind
-                && text.starts_with("Putting")
+                && text.plain().starts_with("Putting")
             {
                 promised.push(id.0);
             }

@@ -179,6 +179,6 @@ impl Living {
         let scaler = Scaler::new(cloud, self.spec(), self.policy(), self.nonces());
         let requested = Operation::requested(Change::Reboot(DropletId(id), method));
         let operation = scaler.operate(observer, requested, Arc::new(|_| {})).await;
-        lock(&self.run.checker).note(&self.run.clock, operation.outcome.unwrap().text());
+        lock(&self.run.checker).note(&self.run.clock, &operation.outcome.unwrap().text().plain());
     }
 }

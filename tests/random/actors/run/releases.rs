@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
 use dropscale::app::commands::{Cli, CliCommand};
-use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
+use dropscale::cluster::{Advice, Lock, Observation, Pause, TemporaryLimits};
 use dropscale::model::findings::{FindingKind, ReleaseFinding, findings};
 use dropscale::model::release::{Blockage, NamedRollback, NextStep, ReleaseProgress};
 use dropscale::observe::find_image;
 use dropscale::policy::{NotReleased, Refusal};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
 use dropscale::simulator::{Flaw, World};
+use dropscale::util::advice::ShellCommand;
 use dropscale::worker::cancelled_by;
 use dropscale::worker::{Controller, ReleaseError};
 use tokio::time::{sleep, timeout};
@@ -56,7 +57,7 @@ impl RandomRun {
         let images = seen.snapshots.iter().map(|image| (image.name.clone(), image.id)).collect();
         let texts = findings(seen, spec, policy).into_iter().map(|finding| finding.text());
         for text in texts.chain([ReleaseProgress::new(seen, spec, policy).text]) {
-            lock(&self.checker).check_advice(&text, undone, &images, seen.at);
+            lock(&self.checker).check_advice(&text.plain(), undone, &images, seen.at);
         }
     }
 
@@ -77,7 +78,7 @@ impl RandomRun {
             let shown = Observation { other_droplets, ..seen.clone() };
             let policy = self.plan.policy.in_force(&seen);
             let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
-            lock(&self.checker).note(&self.clock, &progress.text);
+            lock(&self.checker).note(&self.clock, &progress.text.plain());
             self.check_advice(&shown);
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
@@ -97,11 +98,13 @@ impl RandomRun {
                 }
             }
             for finding in findings(&shown, &self.plan.spec, &policy) {
-                if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) =
+                if let FindingKind::Release(ReleaseFinding::ClonesFail { can_roll_back, .. }) =
                     finding.kind
                 {
-                    let command = finding.command.as_deref().unwrap_or(command);
-                    Box::pin(helper.command(command, &seen, &mut machine)).await;
+                    let usual =
+                        if can_roll_back { "dropscale deploy --undo" } else { "dropscale deploy" };
+                    let command = finding.command.map_or_else(|| usual.to_owned(), |it| it.plain());
+                    Box::pin(helper.command(&command, &seen, &mut machine)).await;
                 }
             }
         }
@@ -229,8 +232,8 @@ impl Living {
     /// Runs the command that a blockage shows. Some need a person to raise a limit.
     async fn free(&mut self, blockage: &Blockage, seen: &Observation, machine: &mut Machine) {
         let is_raised = self.raise_limit(&blockage.refusal, blockage.command.is_some());
-        let line = blockage.command.as_deref().filter(|_| !is_raised);
-        self.command(line.unwrap_or("dropscale deploy"), seen, machine).await;
+        let line = blockage.command.as_ref().filter(|_| !is_raised).map(ShellCommand::plain);
+        self.command(line.as_deref().unwrap_or("dropscale deploy"), seen, machine).await;
     }
 
     /// Raises the limit that a refusal names, if it has no command instead.
@@ -373,18 +376,18 @@ impl Living {
             }
             lock(&checker).stops(&clock, caller);
         };
-        let say = |text: &str| lock(&checker).note(&clock, text);
+        let say = |text: &Advice| lock(&checker).note(&clock, &text.plain());
         let confirmed = machine.plan_deletions(&deployment, planned_on).await;
         let named = confirmed.approved_snapshots.iter().map(|proof| proof.image).collect();
         lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
         let release =
             cancelled_by(signal, |stop| machine.release(&confirmed, &say, Arc::new(|_| {}), stop));
         let end = Box::pin(release).await;
-        say(&format!("{:?}", end.result));
+        say(&format!("{:?}", end.result).into());
         if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
             self.raise_limit(refusal, false);
         }
-        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.contains("droplet limit"))
+        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.plain().contains("droplet limit"))
         {
             world.with(|world| world.set_droplet_limit(100));
         }

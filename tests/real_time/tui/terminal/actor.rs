@@ -11,6 +11,7 @@ use std::{process, thread};
 
 use dropscale::app::commands::parse_palette;
 use dropscale::cloud::Clock;
+use dropscale::cluster::ToAdvice;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{self, Options, TerminalSettings, Theme};
 use dropscale::worker::{AppState, Command};
@@ -127,7 +128,11 @@ fn play() {
     let code = match tui::show(state, reviews, config, commands, settings, None, parse_palette) {
         Ok(closed) => closed.exit.code(),
         Err(error) => {
-            let _ = writeln!(std::io::stderr(), "dropscale: {error}");
+            let _ = writeln!(
+                std::io::stderr(),
+                "dropscale: {error}",
+                error = error.to_advice().plain()
+            );
             1
         }
     };

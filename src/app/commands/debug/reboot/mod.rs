@@ -13,7 +13,7 @@ use crate::app::program::session::Session;
 use crate::control::scaling::Change;
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
-use crate::util::advice;
+use crate::util::advice::{self, ShellCommand};
 
 #[derive(Debug, Clone, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
@@ -41,7 +41,7 @@ impl RebootArgs {
     }
 
     /// Returns the command that does the same to these droplets.
-    fn command_for(&self, droplets: impl Iterator<Item = String>) -> String {
+    fn command_for(&self, droplets: impl Iterator<Item = String>) -> ShellCommand {
         let mut arguments = vec!["reboot".to_owned()];
         arguments.extend(droplets);
         if self.power_cycle {

@@ -17,9 +17,8 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan, ServerErrors};
 use crate::control::worker::{Controller, Damage, Driver, Evaluation, RebootSeries};
-use crate::model::cluster::{Member, Observation, Role, short_list, start_sentence};
+use crate::model::cluster::{Member, Message, Observation, Role, advise, short_list};
 use crate::util::amount::plural;
-use crate::util::message::Message;
 use crate::util::text::capitalize;
 
 pub async fn run(
@@ -42,7 +41,7 @@ pub async fn run(
     if let Some(overload) = &overload
         && session.dry_run
     {
-        plan.warnings.push(format!("the series would stop at once: {overload}"));
+        plan.warnings.push(advise!("the series would stop at once: {}", overload));
     }
     if offer.is_none() {
         plan.warnings.extend(limit_warning(&batches, evaluation));
@@ -62,7 +61,7 @@ pub async fn run(
         }
     }
     if let Some(overload) = overload {
-        let failure = SeriesFailure { exit: Exit::Failed, message: overload.to_string().into() };
+        let failure = SeriesFailure { exit: Exit::Failed, message: Message::new(&overload) };
         let errors = &ServerErrors::NotCompared;
         return report(
             &series,
@@ -88,7 +87,7 @@ pub async fn run(
     let failure = match operator.drive(None, "interrupted", work).await {
         Ok(()) => failed_operation(&series, &operator),
         Err(Failure { exit, message }) => {
-            Some(SeriesFailure { exit, message: operator.message(&message.unwrap_or_default()) })
+            Some(SeriesFailure { exit, message: message.unwrap_or_default() })
         }
     };
 
@@ -163,7 +162,7 @@ fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<Se
     } else {
         format!("stopped at {}: ", series.waiting.front()?.name)
     };
-    let message = operator.message(scale::outcome(state)).after(&start);
+    let message = scale::outcome(state).after(start);
     Some(SeriesFailure { exit: operator.exit_code(state), message })
 }
 
@@ -216,13 +215,13 @@ fn report(
             }
             None => "To go on",
         };
-        messages.push(Message::new("Not done").and(format!("{condition}, run `{continuation}`")));
+        messages.push(Message::new("Not done").and(advise!("{condition}, run {}", continuation)));
     }
 
     for message in &mut messages {
-        *message = message.map(|text| session.command_flags.complete(text));
+        *message = message.clone().map(|text| session.command_flags.add_to(text));
     }
-    let lines: Vec<String> = messages.iter().map(Message::to_string).collect();
+    let lines: Vec<String> = messages.iter().map(Message::plain).collect();
     if console.is_live()
         && let Some(result) = messages.first_mut()
     {
@@ -230,7 +229,7 @@ fn report(
         if exit == Exit::Done && !series.skipped.is_empty() {
             console.board(|board| show_rebooted(board, &series.rebooted));
         }
-        result.headline = start_sentence(&result.headline, Some(observation));
+        result.headline = result.headline.clone().into_sentence(Some(observation));
         console.conclude(end, result, &lines[1..])?;
         return Ok(exit);
     }

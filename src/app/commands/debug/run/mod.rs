@@ -26,7 +26,7 @@ use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
 use crate::control::scaling::ServerErrors;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
-use crate::model::cluster::{Droplet, Observation, short_list};
+use crate::model::cluster::{Droplet, Observation, ToAdvice, short_list};
 use crate::model::policy::Refusal;
 use crate::util::amount::plural;
 use crate::util::text::escape;
@@ -239,7 +239,8 @@ fn report(
     if let Some(why) = failure.and_then(|failure| failure.message)
         && let Some(session) = session
     {
-        let why = session.command_flags.complete(&escape(&why));
+        let why =
+            session.command_flags.complete(why.to_advice().map_words(|words| escape(words).into()));
         let _ = writeln!(text, "stopped: {why}");
         document["error"] = why.into();
     }

@@ -8,6 +8,7 @@ use futures::FutureExt;
 
 use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
 use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::outcome;
 use crate::app::commands::scaling::scale::{self, CONFIRMED};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -16,7 +17,7 @@ use crate::app::program::session::Session;
 use crate::control::scaling::{Change, RollingTask, ServerErrors};
 use crate::control::worker::{Driver, DriverError, Evaluation};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
-use crate::model::cluster::{Droplet, DropletId, Observation};
+use crate::model::cluster::{Advice, Droplet, DropletId, Observation, ToAdvice, advise};
 use crate::model::policy::{Refusal, RemainingLoad};
 use crate::util::amount::plural;
 
@@ -116,9 +117,9 @@ impl<'a> RollingCommand<'a> {
         self.check_plans((*evaluation.observation).clone())?;
         if is_series && let Some(overload) = find_overload(&batches, &evaluation, session) {
             if !session.dry_run {
-                return Err(Failure::new(Exit::Failed, overload.to_string()));
+                return Err(Failure::new(Exit::Failed, &overload));
             }
-            self.warn(&format!("the series would stop at once: {overload}"));
+            self.warn(&advise!("the series would stop at once: {}", overload));
         } else if let Some(warning) = limit_warning(&batches, &evaluation) {
             self.warn(&warning);
         } else if let Some(warning) = load_warning(&batches, &evaluation) {
@@ -127,7 +128,7 @@ impl<'a> RollingCommand<'a> {
         Ok(())
     }
 
-    fn warn(&self, text: &str) {
+    fn warn(&self, text: impl Into<Advice>) {
         self.console.warn(&safe(&self.session.command_flags.complete(text), self.console.style));
     }
 
@@ -148,7 +149,7 @@ impl<'a> RollingCommand<'a> {
                 Err(refusal @ Refusal::NoneToSpare { .. }) if batch.droplets.len() > 1 => {
                     return Err(Failure::new(
                         Exit::Refused,
-                        format!("{refusal}, or use a smaller --batch"),
+                        advise!("{}, or use a smaller --batch", refusal),
                     ));
                 }
                 Err(refusal) => return Err(refusal.into()),
@@ -168,10 +169,10 @@ impl<'a> RollingCommand<'a> {
             match driver.roll_batches(&self.batches).await {
                 Ok(()) => Ok(None),
                 Err(DriverError::Interrupted) => Ok(Some(match &driver.last_end {
-                    Some(end) if end.has_failed_check() => end.message.to_string(),
-                    _ => INTERRUPTED.to_owned(),
+                    Some(end) if end.has_failed_check() => outcome(&end.state).to_advice(),
+                    _ => INTERRUPTED.into(),
                 })),
-                Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),
+                Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text())),
                 Err(DriverError::ErrorsRose(message)) if self.has_droplets_left() => {
                     Err(DriverError::ErrorsRose(message.and(HOW_TO_GO_ON)))
                 }
@@ -203,9 +204,9 @@ impl<'a> RollingCommand<'a> {
 }
 
 /// Returns the warning about the batch that leaves the others the most work.
-fn load_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
+fn load_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Advice> {
     let Evaluation { observation, policy, .. } = evaluation;
     let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
     let highest = loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?;
-    Some(highest.warning()?.to_string())
+    Some(highest.warning()?.to_advice())
 }

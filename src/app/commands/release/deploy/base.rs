@@ -3,14 +3,14 @@
 
 use serde_json::{Value, json};
 
-use crate::model::cluster::{ClusterSpec, LoadBalancer, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, LoadBalancer, Observation, advise};
 use crate::model::policy::Policy;
 use crate::model::release::{BaseProblem, RetirementObstacle};
 
 /// A base droplet that is not known to serve again.
 pub struct MissingBase {
     problem: String,
-    remedy: String,
+    remedy: Advice,
 }
 
 impl MissingBase {
@@ -27,32 +27,32 @@ impl MissingBase {
 
         let base = observation.base_member()?;
         let problem = BaseProblem::of(base)?;
-        let command = |command| format!("`{}`", observation.command_for(command, &base.droplet));
+        let command = |command| observation.command_for(command, &base.droplet);
         let check = observation.health_check_command(&base.droplet);
 
         let remedy = match problem {
             BaseProblem::Off if base.attached => {
-                format!("To put it back, run {}", command("power-on"))
+                advise!("To put it back, run {}", command("power-on"))
             }
-            BaseProblem::Off => format!(
+            BaseProblem::Off => advise!(
                 "To put it back, run {}, and then {}",
                 command("power-on"),
                 command("attach")
             ),
-            BaseProblem::Outside => format!("To put it back, run {}", command("attach")),
-            BaseProblem::Unhealthy => format!(
-                "It gets requests as soon as it passes. To see why it fails, run `{}`, which must \
+            BaseProblem::Outside => advise!("To put it back, run {}", command("attach")),
+            BaseProblem::Unhealthy => advise!(
+                "It gets requests as soon as it passes. To see why it fails, run {}, which must \
                  succeed. {}",
                 check?,
                 LoadBalancer::FIREWALL_ADVICE
             ),
-            BaseProblem::HealthUnknown => format!("To check it, run `{}`", check?),
+            BaseProblem::HealthUnknown => advise!("To check it, run {}", check?),
         };
         Some(Self { problem: problem.describe(&base.droplet.name), remedy })
     }
 
-    pub fn describe(&self) -> String {
-        format!("The base droplet {}. {}", self.problem, self.remedy)
+    pub fn describe(&self) -> Advice {
+        advise!("The base droplet {}. {}", self.problem, self.remedy)
     }
 }
 
@@ -61,10 +61,10 @@ pub fn explain_outdated_base(
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
-) -> Option<String> {
+) -> Option<Advice> {
     let name = &observation.outdated_base()?.droplet.name;
     let obstacle = RetirementObstacle::find(observation, spec, policy)?;
-    Some(format!("The base droplet {name} {obstacle}"))
+    Some(advise!("The base droplet {name} {}", obstacle))
 }
 
 /// Returns the base droplet for the JSON document, if it serves another version than the one in use.

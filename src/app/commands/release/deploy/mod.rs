@@ -24,13 +24,14 @@ use crate::app::program::signals::Signals;
 use crate::control::observe::find_image;
 use crate::control::scaling::{Change, ConfirmedRelease, Plan};
 use crate::control::worker::{Controller, ReleaseEnd, ReleaseError, cancelled_by};
-use crate::model::cluster::{ClusterSpec, Image, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, Image, Observation, ToAdvice, advise};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Aftermath, Deployment, RejectingErrors, Rollout, UnneededSnapshot, describe_end,
     has_ended_well, remark_on_share,
 };
-use crate::util::text::capitalize;
+use crate::util::advice::dropscale;
+
 use final_logs::SuspectLogs;
 pub use rollback::RollbackArgs;
 use steps::ReleaseSteps;
@@ -244,7 +245,7 @@ impl DeployCommand<'_> {
                 && let Some(after) = &end.observation
             {
                 print_note(
-                    &capitalize(&describe_end(after, session.spec()).to_string()),
+                    describe_end(after, session.spec()).to_advice().capitalized(),
                     session,
                     console,
                 );
@@ -307,7 +308,7 @@ impl DeployCommand<'_> {
             deployment: deployment.clone(),
             approved_snapshots: UnneededSnapshot::proofs(deleted),
         };
-        let say = |text: &str| show_status(text, session, console);
+        let say = |text: &Advice| show_status(text, session, console);
         let interruption = async {
             signals.receive().await;
             console.status("Stopping");
@@ -364,8 +365,10 @@ impl DeployCommand<'_> {
             image = Some(found.map_err(|_| no_snapshot(name, observation))?);
         }
 
-        let nothing =
-            "there is no release to roll back. `dropscale deploy NAME` releases any snapshot";
+        let nothing = advise!(
+            "there is no release to roll back. {} releases any snapshot",
+            dropscale("deploy NAME")
+        );
         let deployment = self.args.deployment(image.as_ref(), observation, self.session.spec())?;
         deployment.ok_or_else(|| Failure::new(Exit::Refused, nothing))
     }
@@ -427,7 +430,7 @@ impl DeployCommand<'_> {
         add_command_flags(&mut plan, self.session);
 
         let mut preview = Preview::new(&plan, self.console.style);
-        preview.document["plan"]["text"] = json!(plan.text.to_string());
+        preview.document["plan"]["text"] = json!(plan.text.to_advice());
         preview.document["plan"]["version"] =
             json!({ "snapshot": name, "size": deployment.version().size });
         preview.document["requests"] = json!(plan.requests);
@@ -458,11 +461,11 @@ impl DeployCommand<'_> {
     }
 }
 
-fn show_status(text: &str, session: &Session, console: Console) {
+fn show_status(text: impl Into<Advice>, session: &Session, console: Console) {
     console.status(&safe(&session.command_flags.complete(text), console.style));
 }
 
-fn print_note(text: &str, session: &Session, console: Console) {
+fn print_note(text: impl Into<Advice>, session: &Session, console: Console) {
     console.note(&safe(&session.command_flags.complete(text), console.style));
 }
 

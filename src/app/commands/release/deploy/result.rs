@@ -11,14 +11,14 @@ use crate::app::program::screen::StepEnd;
 use crate::control::scaling::{Change, Plan, PlannedDroplets};
 use crate::control::worker::{ReleaseEnd, ReleaseError};
 use crate::model::cluster::{
-    Member, Observation, RETIRED_TAG, ReleaseKind, short_list, start_sentence,
+    Advice, Member, Message, Observation, RETIRED_TAG, ReleaseKind, ToAdvice, advise, short_list,
 };
 use crate::model::policy::{NotReleased, Warnings};
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
     lasting_rollback_command,
 };
-use crate::util::message::Message;
+use crate::util::advice::dropscale;
 
 impl DeployCommand<'_> {
     pub(super) fn conclude(
@@ -45,7 +45,7 @@ impl DeployCommand<'_> {
             (Err(ReleaseError::Refused(refusal)), Some(observation)) if deployment.is_fresh => {
                 let policy = self.session.policy().in_force(observation);
                 let text = deployment.explain_refusal(&refusal, observation, spec, &policy);
-                return Err(Failure { message: Some(text), ..refusal.into() });
+                return Err(Failure { message: Some(text.into()), ..refusal.into() });
             }
             (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
             (Err(ReleaseError::Blocked(why)), _) => {
@@ -59,12 +59,15 @@ impl DeployCommand<'_> {
 
         let message = why.and(self.describe_remainder(deployment, observation.as_ref()));
         if self.console.is_live() {
-            let mut message = message.map(|text| self.session.command_flags.complete(text));
-            message.headline = start_sentence(&message.headline, observation.as_ref());
+            let mut message = message.map(|text| self.session.command_flags.add_to(text));
+            message.headline = message.headline.clone().into_sentence(observation.as_ref());
             self.console.conclude(steps::end_of(None), &message, &[])?;
             return Err(Failure { exit, message: None });
         }
-        Err(Failure::new(exit, safe(&message.to_string(), self.console.style)))
+        Err(Failure::new(
+            exit,
+            message.to_advice().map_words(|words| safe(words, self.console.style)),
+        ))
     }
 
     /// Describes a failed release, more briefly on a terminal, where the failed step says why.
@@ -91,7 +94,7 @@ impl DeployCommand<'_> {
                 return None;
             }
             let command = lasting_rollback_command(observation)?;
-            return Some(flags.complete(&format!("To go back, run `{command}`")));
+            return Some(flags.complete(advise!("To go back, run {}", command)));
         }
 
         if !record.has_failed() {
@@ -113,24 +116,29 @@ impl DeployCommand<'_> {
         &self,
         deployment: &Deployment,
         observation: Option<&Observation>,
-    ) -> String {
+    ) -> Advice {
         let session = self.session;
         if let Some(observation) = observation
             && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
             && deployment.is_part_of(&running)
         {
-            let mut text = format!("The release has not ended: {}", running.continuation());
+            let mut text = advise!("The release has not ended: {}", running.continuation());
             // A record only has a host once it was written, and the command may have stopped first.
             if deployment.is_fresh && running.record.host.is_empty() {
                 let command = deployment.command();
-                text = format!("{text}. If `dropscale history` shows no start, run `{command}`");
+                text = advise!(
+                    "{}. If {} shows no start, run {}",
+                    text,
+                    dropscale("history"),
+                    command
+                );
             }
             if self.args.keep_logs {
-                text += ". To keep logs, pass --keep-logs again";
+                text.push(". To keep logs, pass --keep-logs again");
             }
             if running.is_judged() {
                 let command = running.command_to_roll_back().for_later();
-                text = format!("{text}. To roll back, run {command}");
+                text = advise!("{}. To roll back, run {}", text, command);
             }
             return text;
         }
@@ -138,9 +146,9 @@ impl DeployCommand<'_> {
             return deployment.advise_release();
         }
         if deployment.is_rollback() {
-            return "The rollback has not started, so a running release goes on".to_owned();
+            return "The rollback has not started, so a running release goes on".into();
         }
-        "The release has not started".to_owned()
+        "The release has not started".into()
     }
 
     /// Says that the version is in use already.
@@ -151,9 +159,9 @@ impl DeployCommand<'_> {
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let text = if deployment.is_renewal() {
-            "there is no clone to renew".to_owned()
+            "there is no clone to renew".into()
         } else {
-            why.to_string()
+            why.to_advice()
         };
         self.report_unchanged(&text.into(), deployment, observation)
     }
@@ -171,7 +179,7 @@ impl DeployCommand<'_> {
 
         let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text: text.to_string().into(),
+            text: text.to_advice().into(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Warnings::default(),
@@ -211,14 +219,14 @@ impl DeployCommand<'_> {
         mut document: Value,
         exit: Exit,
         message: &Message,
-        remedy: Option<String>,
+        remedy: Option<Advice>,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
         let progress =
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
-        let mut message = message.map(|text| self.session.command_flags.complete(text));
-        let text = message.to_string();
+        let mut message = message.clone().map(|text| self.session.command_flags.add_to(text));
+        let text = message.plain();
         let remedy = remedy.map(|text| self.session.command_flags.complete(&text));
         document["success"] = json!(exit == Exit::Done);
         document["msg"] = match &remedy {
@@ -232,7 +240,7 @@ impl DeployCommand<'_> {
         }
 
         if self.console.is_live() {
-            message.headline = start_sentence(&message.headline, Some(observation));
+            message.headline = message.headline.clone().into_sentence(Some(observation));
             let mut lines = vec![progress.serving()];
             lines.extend(describe_retired_base(observation));
             if self.signals.is_some() {
@@ -251,7 +259,7 @@ impl DeployCommand<'_> {
     }
 
     /// Says what to do about a base droplet that this command's release could not put back.
-    fn describe_missing_base(&self, observation: &Observation) -> Option<String> {
+    fn describe_missing_base(&self, observation: &Observation) -> Option<Advice> {
         let has_released = self.signals.is_some();
         if !has_released {
             return None;
@@ -264,7 +272,7 @@ impl DeployCommand<'_> {
         &self,
         deployment: &Deployment,
         observation: &Observation,
-    ) -> Option<String> {
+    ) -> Option<Advice> {
         let policy = self.session.policy().in_force(observation);
         let is_kept = deployment.retires_base.or(policy.release.retires_base) == Some(false);
         let brings_no_version = deployment.is_renewal() || deployment.is_rollback();

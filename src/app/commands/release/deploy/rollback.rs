@@ -5,10 +5,10 @@ use clap::Args;
 use super::{DeployArgs, DeployCommand};
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::worker::{ReleaseEnd, ReleaseError};
-use crate::model::cluster::{ClusterSpec, Observation};
+use crate::model::cluster::{Advice, ClusterSpec, Message, Observation, advise};
 use crate::model::policy::{NotReleased, Policy, Refusal};
 use crate::model::release::{Deployment, NamedRollback, NoRollback, command_to_retire_base};
-use crate::util::message::Message;
+use crate::util::advice::dropscale;
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct RollbackArgs {
@@ -31,8 +31,11 @@ impl RollbackArgs {
     pub(in crate::app::commands) fn to_deploy(&self) -> Result<DeployArgs, Failure> {
         let Self { from, deploy } = self;
         if deploy.snapshot.is_some() || deploy.size.is_some() || deploy.renew {
-            let text = "rollback only returns to the previous version. For any other, run \
-                        `dropscale deploy NAME`. To name the version to leave, pass --from";
+            let text = advise!(
+                "rollback only returns to the previous version. For any other, run {}. To name \
+                 the version to leave, pass --from",
+                dropscale("deploy NAME")
+            );
             return Err(Failure::new(Exit::Usage, text));
         }
         Ok(DeployArgs { undo: true, rolled_back: from.clone(), ..deploy.clone() })
@@ -71,7 +74,7 @@ impl From<NoRollback> for Failure {
     fn from(why: NoRollback) -> Self {
         let is_unknown = matches!(why, NoRollback::UnknownName { .. });
         let exit = if is_unknown { Exit::Usage } else { Exit::Refused };
-        Self::new(exit, why.to_string())
+        Self::new(exit, &why)
     }
 }
 
@@ -126,7 +129,7 @@ impl DeployCommand<'_> {
 
         let spec = self.session.spec();
         let remark = remark_on_base(rollback, observation, spec).unwrap_or_default();
-        let text = Message::new(why.to_string()).and("Nothing was changed").with_remarks(&remark);
+        let text = Message::new(&why).and("Nothing was changed").with_remarks(&remark);
         let in_use = observation.version_in_use(spec).map_err(Refusal::from)?;
         let deployment =
             rollback.keeping(&in_use, observation).with_options(false, self.args.retire_base);
@@ -139,16 +142,16 @@ fn remark_on_base(
     rollback: NamedRollback,
     observation: &Observation,
     spec: &ClusterSpec,
-) -> Option<String> {
+) -> Option<Advice> {
     if observation.rejected_image_of_base() != Some(rollback.image) {
         return None;
     }
     let base = &observation.base_member()?.droplet.name;
     let remedy = match command_to_retire_base(observation, spec) {
         Some(command) if observation.releasing.is_none() => {
-            format!("To let a clone take its place, run `{command} --retire-base`")
+            advise!("To let a clone take its place, run {}", command.and("--retire-base"))
         }
-        _ => "`dropscale status` shows what to do".to_owned(),
+        _ => advise!("{} shows what to do", dropscale("status")),
     };
-    Some(format!(". The base droplet {base} still serves that version. {remedy}"))
+    Some(advise!(". The base droplet {base} still serves that version. {}", remedy))
 }

@@ -10,7 +10,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
 use crate::control::setup::{SetupError, SnapshotRelease, SnapshotTaker};
 use crate::control::worker::Controller;
-use crate::model::cluster::{Image, Member, Observation};
+use crate::model::cluster::{Advice, Image, Member, Observation, advise};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -27,7 +27,7 @@ impl DeployCommand<'_> {
         let text = format!("{} of {}", deployment.snapshot, base.droplet.name);
         console.board(|board| board.begin(SNAPSHOT, text, None));
 
-        let say = |text: &str| show_status(text, session, console);
+        let say = |text: &Advice| show_status(text, session, console);
         let cloud = session.cloud.strict();
         let release = SnapshotRelease::new(session.spec(), deployment);
         let taker = SnapshotTaker {
@@ -65,11 +65,12 @@ impl DeployCommand<'_> {
 
         let rise = controller.wait_for_errors(observation).await;
         let remedy = if observation.leaves_by_tag(session.spec()) {
-            "undo it there, because the load balancer selects the cluster's tag".to_owned()
+            "undo it there, because the load balancer selects the cluster's tag".into()
         } else {
-            format!("take it out with `{}`", observation.command_for("detach", &base.droplet))
+            advise!("take it out with {}", observation.command_for("detach", &base.droplet))
         };
-        let text = format!("{rise}. If the update on {} is the cause, {remedy}", base.droplet.name);
+        let text =
+            advise!("{rise}. If the update on {} is the cause, {}", base.droplet.name, remedy);
         console.warn(&safe(&session.command_flags.complete(&text), console.style));
         pending().await
     }

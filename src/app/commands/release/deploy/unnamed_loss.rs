@@ -2,8 +2,9 @@
 //! unless the command line names it or what takes its place.
 
 use crate::app::program::exit::{Exit, Failure};
-use crate::model::cluster::Observation;
+use crate::model::cluster::{Advice, Observation, advise};
 use crate::model::release::{Deployment, deploy_command, lasting_rollback_command};
+use crate::util::advice::dropscale;
 
 /// Refuses a release or a plain rollback that only a person who reads its plan may confirm.
 pub fn refuse(deployment: &Deployment, observation: &Observation) -> Result<(), Failure> {
@@ -16,13 +17,14 @@ pub fn refuse(deployment: &Deployment, observation: &Observation) -> Result<(), 
 }
 
 /// After `deploy --yes || rollback --yes`, the rejected version is gone before the rollback starts.
-fn explain_second_step_back(deployment: &Deployment, observation: &Observation) -> Option<String> {
+fn explain_second_step_back(deployment: &Deployment, observation: &Observation) -> Option<Advice> {
     let warning = deployment.warn_of_earlier_rollback(observation)?;
     let command = lasting_rollback_command(observation)
         .unwrap_or_else(|| deploy_command(deployment.version().image, observation));
-    Some(format!(
+    Some(advise!(
         "{warning}. Nothing was changed, because --yes does not confirm that. In a script, name \
-         the version that has failed with --from. To go back further, run `{command}`"
+         the version that has failed with --from. To go back further, run {}",
+        command
     ))
 }
 
@@ -30,7 +32,7 @@ fn explain_second_step_back(deployment: &Deployment, observation: &Observation) 
 fn explain_resize_to_other_version(
     deployment: &Deployment,
     observation: &Observation,
-) -> Option<String> {
+) -> Option<Advice> {
     let in_use = &deployment.release.in_use;
     let size = &deployment.version().size;
     let of_base = observation.base_image()?;
@@ -38,12 +40,13 @@ fn explain_resize_to_other_version(
         return None;
     }
 
-    Some(format!(
+    Some(advise!(
         "this would also replace {} by a new snapshot of the base droplet, which last ran {}. \
          Nothing was changed, because --yes does not confirm that. To change only the size, run \
-         `{} --size {size}`. To release the base droplet's version, first run `dropscale deploy`",
+         {}. To release the base droplet's version, first run {}",
         observation.image_label(in_use.image),
         observation.image_label(of_base),
-        deploy_command(in_use.image, observation),
+        deploy_command(in_use.image, observation).and(format!("--size {size}")),
+        dropscale("deploy")
     ))
 }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::survey;
 use crate::app::commands::operator::Operator;
-use crate::app::commands::scaling::scale::{confirm, result};
+use crate::app::commands::scaling::scale::{completed_result, confirm};
 use crate::app::commands::{steps, text};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -195,9 +195,11 @@ async fn repair(
 
     let after_repair = operator.controller.evaluate().await?;
     let remaining = check(session, &after_repair, Checks::start(console)).await;
-    let results: String =
-        operations.iter().map(|operation| result(operation, console.style)).collect();
-    let results = console.style.wrap(&session.command_flags.complete(&results));
+    let results: String = operations
+        .iter()
+        .map(|operation| completed_result(operation, session, console.style))
+        .collect();
+
     let gap = if console.is_live() { "" } else { "\n" };
     console.show(
         || document(&remaining, &operations),
@@ -277,14 +279,14 @@ async fn log_in_and_report(
             .await;
     drop(logging_in);
     for mut diagnosis in diagnoses {
-        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+        diagnosis.solution = session.command_flags.add_to(&diagnosis.solution);
         found.push(diagnosis);
     }
     if let Some(of_base) = surveys.first_mut() {
         of_base.estimate_connections(highest_maximum(session));
     }
     for survey in &mut surveys {
-        survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
+        survey.report.complete_remedies(|remedy| session.command_flags.add_to(remedy));
         found.extend(survey.problems());
     }
     found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
@@ -387,7 +389,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     found.extend(Unchecked::notes(&unchecked));
 
     for diagnosis in &mut found {
-        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+        diagnosis.solution = session.command_flags.add_to(&diagnosis.solution);
     }
     found
 }
@@ -566,8 +568,8 @@ fn report_with_surveys(
 fn list(found: &[Diagnosis], style: Style) -> String {
     let mut text = String::new();
     for diagnosis in found {
-        text += &text::finding_line(diagnosis.level, &diagnosis.problem, style);
-        let details = [&diagnosis.consequence, &diagnosis.solution];
+        text += &text::finding_line(diagnosis.level, &diagnosis.problem.plain(), style);
+        let details = [&diagnosis.consequence, &diagnosis.solution.plain()];
         for line in details.into_iter().filter(|line| !line.is_empty()) {
             let _ = writeln!(text, "{}", style.wrap(&format!("  {}", safe(line, style))));
         }

@@ -33,7 +33,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{Driver, Evaluation};
 use crate::io::cloud::{Cloud, DropletAction};
-use crate::model::cluster::{DropletId, format_duration, round_estimate};
+use crate::model::cluster::{DropletId, Message, advise, format_duration, round_estimate};
 use crate::util::advice;
 
 /// For how many refreshes a new clone that was never seen may still appear.
@@ -54,7 +54,7 @@ struct Rehearsal {
     creation: Option<DropletAction>,
     is_removed: bool,
     /// Why the clone may not work, although it has passed its health check.
-    suspicion: Option<String>,
+    suspicion: Option<Message>,
     server_errors: ServerErrors,
     /// The exit code if an operation has failed.
     failure_code: Exit,
@@ -126,7 +126,7 @@ pub async fn run(
 /// the report.
 fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
     if let Some(suspicion) = &rehearsal.suspicion {
-        console.error(&format!("error: {}", safe(suspicion, console.style)));
+        console.error(&format!("error: {}", safe(&suspicion.plain(), console.style)));
     }
     let Some(failed) = rehearsal.failed_operation() else {
         return if rehearsal.suspicion.is_some() { Exit::Failed } else { Exit::Done };
@@ -201,7 +201,7 @@ async fn rehearse(
     let suspicion = if has_responses { test_clone(operator, &added).await } else { None };
     console.board(|board| {
         let result = if suspicion.is_some() { None } else { added.outcome.as_ref() };
-        board.conclude_step(steps::end_of(result), outcome(&added).to_owned());
+        board.conclude_step(steps::end_of(result), outcome(&added).plain());
     });
     let Some(id) = added.droplet() else {
         return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
@@ -230,8 +230,8 @@ async fn rehearse(
     }
     // A signal can also arrive during the removal.
     if operator.signals.was_received {
-        let last_outcome = operations.last().map_or("", outcome);
-        return Err(Failure::new(Exit::Failed, suspicion.as_deref().unwrap_or(last_outcome)));
+        let last_outcome = operations.last().map(outcome).unwrap_or_default();
+        return Err(Failure::new(Exit::Failed, suspicion.unwrap_or(last_outcome)));
     }
 
     // A clone that was never seen may only be missing because it has not appeared yet.
@@ -251,7 +251,7 @@ async fn rehearse(
 }
 
 /// Watches the responses after an addition. Returns why the clone may not work.
-async fn test_clone(operator: &mut Operator<'_>, addition: &OperationState) -> Option<String> {
+async fn test_clone(operator: &mut Operator<'_>, addition: &OperationState) -> Option<Message> {
     if !is_done(addition) || operator.signals.was_received {
         return None;
     }
@@ -338,7 +338,7 @@ fn add_remains(failure: Failure, created: &Created) -> Failure {
     let text = failure.message.unwrap_or_default();
     // Another droplet can have the name by the time that someone runs this.
     let command = advice::command(["down", &id.to_string()]);
-    let text = format!("{text}. To remove the clone {name} after that, run `{command}`");
+    let text = advise!("{}. To remove the clone {name} after that, run {}", text, command);
     Failure::new(failure.exit, text)
 }
 

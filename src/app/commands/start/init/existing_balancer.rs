@@ -5,8 +5,7 @@ use super::https::distinct;
 use super::{Init, safe};
 use crate::control::doctor::{check_health_port, second_balancers};
 use crate::control::setup::{Inventory, Proposal};
-use crate::model::cluster::LoadBalancer;
-use crate::util::text::capitalize;
+use crate::model::cluster::{LoadBalancer, advise};
 
 pub const STAYS: &str = "`init` changes no existing load balancer";
 
@@ -55,7 +54,8 @@ impl Init<'_> {
         notes.extend(check_health_port(own));
         for note in notes {
             let text =
-                format!("{}. {} {}", capitalize(&note.problem), note.consequence, note.solution);
+                advise!("{}. {} {}", note.problem.capitalized(), note.consequence, note.solution)
+                    .plain();
             self.console.note(&safe(text.trim_end(), self.console.style));
         }
     }

@@ -7,7 +7,8 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{CloneIdentity, MissingScopes};
 use crate::control::setup::{Proposal, SetupError};
 use crate::io::cloud::{Cloud, CloudErrorKind};
-use crate::model::cluster::FirewallExtension;
+use crate::model::cluster::{FirewallExtension, advise};
+use crate::util::advice::dropscale;
 
 impl Init<'_> {
     /// Returns the firewalls that need the ownership tag. Fails if they cannot be read, because
@@ -31,7 +32,7 @@ impl Init<'_> {
                 if !self.global.dry_run {
                     return Err(failure);
                 }
-                let reason = failure.message.unwrap_or_default();
+                let reason = failure.message.unwrap_or_default().plain();
                 self.warn(&format!("without --dry-run, this would stop: {reason}"));
                 return Ok(None);
             }
@@ -53,16 +54,18 @@ impl Init<'_> {
         let Err(error) = extension.apply(&self.cloud).await else { return Ok(()) };
 
         let exit = if error.cause.is_unauthorized() { Exit::Unauthorized } else { Exit::Failed };
-        let text = format!("{}. Then run `dropscale init` again", error.explain());
-        Err(Failure::new(exit, self.with_unsaved_flags(&text)))
+        let text = advise!("{}. Then run {} again", error.explain(), dropscale("init"));
+        Err(Failure::new(exit, self.with_unsaved_flags(text)))
     }
 }
 
 fn missing_scope(scope: &'static str, proposal: &Proposal) -> Failure {
     let diagnosis = MissingScopes(vec![scope]).explain();
-    let text = format!(
+    let text = advise!(
         "{}, so a firewall of {} could leave its clones open unnoticed. {}",
-        diagnosis.problem, proposal.base.name, diagnosis.solution
+        diagnosis.problem,
+        proposal.base.name,
+        diagnosis.solution
     );
     Failure::new(Exit::Unauthorized, text)
 }

@@ -54,10 +54,11 @@ use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud, NewLoadBalancer, Window};
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{
-    Droplet, DropletSeries, DropletStatus, FirewallExtension, Image, LoadBalancer, Timing,
+    Advice, Droplet, DropletSeries, DropletStatus, FirewallExtension, Image, LoadBalancer, Message,
+    Timing, ToAdvice, advise,
 };
 use crate::model::policy::Refusal;
-use crate::util::message::Message;
+use crate::util::advice::dropscale;
 
 /// How recently a metrics agent must have sent data to count as working.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);
@@ -68,13 +69,13 @@ impl From<SetupError> for Failure {
             SetupError::Cloud(cause) if cause.is_unauthorized() => Exit::Unauthorized,
             _ => Exit::Failed,
         };
-        Self::new(exit, error.to_string())
+        Self::new(exit, &error)
     }
 }
 
 impl From<ProposalError> for Failure {
     fn from(error: ProposalError) -> Self {
-        Self::new(Exit::Usage, error.to_string())
+        Self::new(Exit::Usage, &error)
     }
 }
 
@@ -232,7 +233,8 @@ pub async fn run(
         init.extend_firewalls(extension).await?;
     }
     let built = init.build(&plan).await.map_err(|failure| {
-        let message = failure.message.map(|message| init.with_unsaved_flags(&message));
+        let message =
+            failure.message.map(|message| init.with_unsaved_flags(message.to_advice()).into());
         Failure { exit: failure.exit, message }
     })?;
     init.finish(&plan, cluster, &built, &inventory).await
@@ -334,7 +336,7 @@ impl<'a> Init<'a> {
     }
 
     /// Completes a message that says to run `init` again.
-    fn with_unsaved_flags(&self, message: &str) -> String {
+    fn with_unsaved_flags(&self, message: Advice) -> Advice {
         match &self.user_change {
             Some(change) => change.add_flag(message),
             None => message.to_owned(),
@@ -424,7 +426,7 @@ impl<'a> Init<'a> {
         let built = tokio::select! {
             built = self.create_resources(plan) => built?,
             Some(()) = OptionFuture::from(signals.as_mut().map(Signals::receive)) => {
-                let advice = self.with_unsaved_flags(SetupError::HOW_TO_CONTINUE);
+                let advice = self.with_unsaved_flags(SetupError::how_to_continue());
                 console.conclude(StepEnd::Incomplete, &Message::new("Stopped").and(advice), &[])?;
                 return Err(Failure { message: None, ..SetupError::Stopped.into() });
             }
@@ -532,7 +534,7 @@ async fn build(
         // The work was abandoned before it could end.
         let Droplet { name, id, .. } = &proposal.base;
         let power_on = format!("`doctl compute droplet-action power-on {id}`");
-        let text = format!("{name} may be off. Run `dropscale init` again, or {power_on}");
+        let text = advise!("{name} may be off. Run {} again, or {power_on}", dropscale("init"));
         return Err(Failure::new(Exit::Failed, text));
     };
     result.map_err(Failure::from)
@@ -566,7 +568,10 @@ fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
     for Diagnosis { problem, consequence, solution, .. } in
         clone_differences(base, |tag| *tag == cluster.tag)
     {
-        console.warn(&safe(&format!("{problem}. {consequence} {solution}"), console.style));
+        console.warn(&safe(
+            &advise!("{}. {consequence} {}", problem, solution).plain(),
+            console.style,
+        ));
     }
 }
 

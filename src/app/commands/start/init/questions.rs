@@ -13,8 +13,9 @@ use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::control::setup::{
     Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
 };
-use crate::model::cluster::Image;
+use crate::model::cluster::{Image, advise};
 use crate::model::policy::Policy;
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 use crate::util::suggest::nearest;
 
@@ -32,12 +33,13 @@ fn load_cluster(variables: &Environment, path: &Path) -> Result<Option<ClusterCo
     let mut empty = CLUSTER_VARIABLES.to_vec();
     empty.retain(|name| variables.variable(name).is_none());
     let text = if empty.is_empty() {
-        format!("{}: {errors}", path.display())
+        advise!("{}: {}", path.display().to_string(), errors)
     } else {
-        format!(
-            "{} has no value for {}. Fill that in, or run `dropscale init` without --from-env",
-            path.display(),
-            empty.join(", ")
+        advise!(
+            "{} has no value for {}. Fill that in, or run {} without --from-env",
+            path.display().to_string(),
+            empty.join(", "),
+            dropscale("init")
         )
     };
     Err(Failure::new(Exit::Usage, text))

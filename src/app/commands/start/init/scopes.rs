@@ -4,6 +4,7 @@ use super::Init;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{Diagnosis, MissingScopes, SCOPES};
 use crate::control::setup::SetupStep;
+use crate::model::cluster::advise;
 
 impl Init<'_> {
     /// Fails if the token seems to lack a scope for a step, or for scaling the cluster afterwards.
@@ -47,5 +48,5 @@ impl Init<'_> {
 }
 
 fn describe(diagnosis: &Diagnosis) -> String {
-    format!("{}. {}", diagnosis.problem, diagnosis.solution)
+    advise!("{}. {}", diagnosis.problem, diagnosis.solution).plain()
 }

@@ -2,7 +2,8 @@
 
 use super::InitArgs;
 use crate::config::Config;
-use crate::util::advice;
+use crate::model::cluster::Advice;
+use crate::util::advice::CommandFlags;
 
 /// An SSH user from `--ssh-user` that differs from the configured one.
 #[derive(Clone)]
@@ -43,7 +44,7 @@ impl UserChange {
     }
 
     /// Adds `--ssh-user` to suggested commands, since the user is only saved when `init` succeeds.
-    pub fn add_flag(&self, message: &str) -> String {
-        advice::add_flags(message, &format!(" {}", advice::option("ssh-user", &self.user)))
+    pub fn add_flag(&self, message: Advice) -> Advice {
+        message.with_flags(&CommandFlags::one("ssh-user", &self.user))
     }
 }

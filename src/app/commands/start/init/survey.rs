@@ -13,9 +13,10 @@ use crate::control::doctor::{
 use crate::control::setup::{Proposal, Wanted};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{
-    FirewallExtension, HealthCheck, LoadBalancer, Membership, ownership_tag,
+    FirewallExtension, HealthCheck, LoadBalancer, Membership, advise, ownership_tag,
 };
 use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, SurveyReport, Topic};
+use crate::util::advice::dropscale;
 
 impl Init<'_> {
     /// Surveys the base droplet and shows the result. `firewalls` are those that the plan extends
@@ -38,7 +39,10 @@ impl Init<'_> {
             };
             Survey::of_base(login, &self.client, base, balancer, &https.domains, None).await
         } else {
-            Survey::without_login(base, "Pass --ssh, or run `dropscale doctor --ssh` later")
+            Survey::without_login(
+                base,
+                advise!("Pass --ssh, or run {} later", dropscale("doctor --ssh")),
+            )
         };
 
         if survey.facts.is_some()
@@ -50,7 +54,7 @@ impl Init<'_> {
         self.check_account(proposal, firewalls, &mut survey.report).await;
 
         let flags = ClusterFlags::as_given(self.global);
-        survey.report.complete_remedies(|remedy| flags.complete(remedy));
+        survey.report.complete_remedies(|remedy| flags.add_to(remedy));
 
         if self.console.is_interactive() {
             self.show_checklist(&survey)?;
@@ -134,7 +138,7 @@ impl Init<'_> {
             match result {
                 Ok(found) => report.findings.extend(found.into_iter().map(|diagnosis| Finding {
                     topic,
-                    evidence: diagnosis.problem,
+                    evidence: diagnosis.problem.plain(),
                     consequence: diagnosis.consequence,
                     remedy: diagnosis.solution,
                     danger: None,
@@ -218,6 +222,6 @@ fn add_unchecked(topic: Topic, unchecked: &Unchecked, report: &mut SurveyReport)
         );
     } else {
         let reason = format!("cannot read {}: {}", unchecked.part.name(), unchecked.error);
-        report.add_gap(topic, &reason, "`dropscale doctor` checks this, too");
+        report.add_gap(topic, &reason, advise!("{} checks this, too", dropscale("doctor")));
     }
 }

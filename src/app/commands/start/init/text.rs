@@ -14,7 +14,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
 use crate::control::scaling::{PlanLine, PlanText};
 use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted, parse_domain};
-use crate::model::cluster::{Droplet, LoadBalancer, short_list};
+use crate::model::cluster::{Advice, Droplet, LoadBalancer, advise, short_list};
 use crate::model::findings::Level;
 use crate::model::survey::{REMEDIES_PAGE, www_twin};
 use crate::util::amount::plural;
@@ -146,13 +146,13 @@ impl SetupPlan {
         )
     }
 
-    fn health_warning(&self, balancer: &LoadBalancer) -> String {
+    fn health_warning(&self, balancer: &LoadBalancer) -> Advice {
         let base = &self.proposal.base;
         let command = balancer.health_check_command_among(base, self.proposal.others.iter());
-        format!(
-            "{} is not reported as healthy. It gets requests only if `{command}` shows a 2xx \
-             status. {}",
+        advise!(
+            "{} is not reported as healthy. It gets requests only if {} shows a 2xx status. {}",
             base.name,
+            command,
             LoadBalancer::FIREWALL_ADVICE
         )
     }

@@ -23,8 +23,8 @@ impl From<UndoError> for Failure {
         match error {
             UndoError::Refused(refusal) => refusal.into(),
             UndoError::Cloud(error) => error.into(),
-            UndoError::Failed(_) => Self::new(Exit::Failed, error.to_string()),
-            _ => Self::new(Exit::Refused, error.to_string()),
+            UndoError::Failed(_) => Self::new(Exit::Failed, &error),
+            _ => Self::new(Exit::Refused, &error),
         }
     }
 }

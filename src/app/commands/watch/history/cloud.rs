@@ -17,7 +17,7 @@ use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::io::hook::Processes;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, format_duration,
+    ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, advise, format_duration,
 };
 use crate::model::release::PastRelease;
 
@@ -134,7 +134,8 @@ fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Consol
     match part {
         Ok(part) => part,
         Err(failure) => {
-            console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default()));
+            console
+                .warn(&advise!("showing {shown}: {}", failure.message.unwrap_or_default()).plain());
             T::default()
         }
     }

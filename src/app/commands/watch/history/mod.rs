@@ -30,7 +30,7 @@ use crate::control::recording::{
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{DropletId, ScalingRecord};
+use crate::model::cluster::{DropletId, ScalingRecord, advise};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
 use crate::util::amount::plural;
@@ -153,9 +153,13 @@ pub async fn run(
 fn load_config(global: &Global, environment: &Environment, console: Console) -> Option<Config> {
     let config = config::load(&global.flags, environment);
     if let Err(errors) = &config {
-        console.warn(&format!(
-            "showing only the history file, because the configuration is invalid: {errors}"
-        ));
+        console.warn(
+            &advise!(
+                "showing only the history file, because the configuration is invalid: {}",
+                errors
+            )
+            .plain(),
+        );
     }
     config.ok()
 }

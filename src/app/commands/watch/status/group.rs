@@ -14,12 +14,13 @@ use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{
-    Group, LoadBalancerId, Member, Metric, Observation, Resources, Timing,
+    Advice, Group, LoadBalancerId, Member, Metric, Observation, Resources, Timing, advise,
 };
 use crate::model::findings::{
     Level, Notice, NoticeKind, ProblemList, WatchedProblems, describe_missing_errors,
 };
 use crate::model::policy::Policy;
+use crate::util::advice::dropscale;
 use crate::util::amount::plural;
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
@@ -142,9 +143,9 @@ async fn account_totals(all: &Observation, watched: &WatchedGroup, style: Style)
     let count = plural(all.count(), "droplet");
     let cost = text::cost(all.cost());
     let advice = if watched.account.hides_clusters || watched.resources().await.has_only_pools() {
-        ""
+        Advice::default()
     } else {
-        " No cluster is configured: `dropscale init` sets one up."
+        advise!(" No cluster is configured: {} sets one up.", dropscale("init"))
     };
     let advice = safe(&watched.account.command_flags.complete(advice), style);
     let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
@@ -172,13 +173,13 @@ fn describe(
         "description": group.describe(),
         "dropletCount": observation.count(),
         "droplets": observation.members.iter().map(droplet_document).collect::<Vec<_>>(),
-        "findings": problems.to_json(str::to_owned),
+        "findings": problems.to_json(Advice::plain),
         "at": observation.at,
     });
 
     let mut text = overview(group, observation, timing, style);
     for problem in problems.iter() {
-        text += &text::finding_line(problem.level, &problem.text(), style);
+        text += &text::finding_line(problem.level, &problem.text().plain(), style);
     }
     Description { document, text }
 }

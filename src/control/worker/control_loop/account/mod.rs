@@ -220,7 +220,7 @@ impl AccountTask {
                 self.show_detail(detail);
             }
             Command::ReportConfiguration { cluster, problem } if self.watches(cluster) => {
-                self.state.warnings.push(problem);
+                self.state.warnings.push(problem.plain());
                 self.needs_publish = true;
             }
             _ => {}
@@ -377,7 +377,8 @@ impl AccountTask {
             Ok(history) => history,
             Err(error) => {
                 let text = format!("Cannot read the history of the pool: {error}");
-                let kind = EventKind::Finding { level: Level::Info, droplet: None, text };
+                let kind =
+                    EventKind::Finding { level: Level::Info, droplet: None, text: text.into() };
                 event::record(cluster, self.cloud.clock().now(), kind);
                 return;
             }
@@ -390,7 +391,7 @@ impl AccountTask {
                 continue;
             }
             let level = if entry.has_failed { Level::Error } else { Level::Info };
-            let kind = EventKind::Finding { level, droplet: None, text: entry.to_string() };
+            let kind = EventKind::Finding { level, droplet: None, text: entry.to_string().into() };
             event::record(cluster, entry.at, kind);
         }
         memory.pool_history = history;

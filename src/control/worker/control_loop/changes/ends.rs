@@ -5,7 +5,7 @@ use crate::control::scaling::Kind;
 use crate::control::worker::control_loop::event::{EventKind, MAX_LAG};
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::model::cluster::elapsed;
+use crate::model::cluster::{advise, elapsed};
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::release::describe_end_briefly;
 
@@ -19,14 +19,14 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
         let end = describe_end_briefly(observation, &previous.spec);
         // Word this differently from the releasing process. Otherwise a shared recording would keep
         // only one of the two events, possibly the hidden one.
-        events.push(EventKind::done_elsewhere(None, format!("The release has ended: {end}")));
+        events.push(EventKind::done_elsewhere(None, advise!("The release has ended: {}", end)));
     }
 
     let has_pause_ended =
         previous.findings().iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
     if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
         let text = "Autoscaling is no longer paused".to_owned();
-        events.push(EventKind::FindingResolved { droplet: None, text });
+        events.push(EventKind::FindingResolved { droplet: None, text: text.into() });
     }
 
     for finding in previous.findings().iter() {
@@ -37,7 +37,7 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
             && !has_run(previous, |kind| kind == Kind::Attach || kind.is_of_release())
         {
             let text = format!("{} is behind the load balancer again", member.droplet.name);
-            events.push(EventKind::FindingResolved { droplet: finding.droplet, text });
+            events.push(EventKind::FindingResolved { droplet: finding.droplet, text: text.into() });
         }
     }
     events

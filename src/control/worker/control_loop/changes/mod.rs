@@ -17,7 +17,7 @@ use crate::control::next::Situation;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{Usage, WrongClock};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list,
+    ClusterSpec, DropletId, Member, Observation, Problem, Role, advise, elapsed, short_list,
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, GONE, Level, ProblemList, group_findings,
@@ -130,8 +130,10 @@ impl Changes {
                 .iter()
                 .find_map(|refusal| refusal.describe_leavers(observation));
             if let Some(text) = leavers {
-                events
-                    .push(EventKind::Finding { level: Level::Warning, droplet: None, text }.into());
+                events.push(
+                    EventKind::Finding { level: Level::Warning, droplet: None, text: text.into() }
+                        .into(),
+                );
             }
         }
         events
@@ -347,7 +349,7 @@ impl Changes {
         }
         for group in group_findings(gone) {
             let droplet = group.only_droplet();
-            let text = format!("{GONE}: {}", group.what());
+            let text = advise!("{GONE}: {}", group.what());
             events.push(EventKind::Finding { level: Level::Info, droplet, text }.into());
         }
         events

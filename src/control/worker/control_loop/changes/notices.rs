@@ -82,7 +82,7 @@ impl ReportedNotices {
             let is_deleted = droplet.is_some_and(|id| observation.member(id).is_none());
             if reported.level >= Level::Warning && !is_deleted {
                 let text = describe_end(cause, reported.name.as_deref());
-                events.push(EventKind::FindingResolved { droplet, text });
+                events.push(EventKind::FindingResolved { droplet, text: text.into() });
             }
             false
         });

@@ -20,7 +20,7 @@ fn observation(ids: RangeInclusive<u64>, status: DropletStatus) -> Observation {
 }
 
 fn texts(events: &[EventKind]) -> Vec<String> {
-    events.iter().map(EventKind::text).collect()
+    events.iter().map(|event| event.text().plain()).collect()
 }
 
 fn kinds(events: Vec<NewEvent>) -> Vec<EventKind> {
@@ -48,8 +48,11 @@ fn only_the_log_has_the_advice_for_a_problem() {
     let events = problems(&mut Changes::default(), &observation(1..=1, DropletStatus::Off));
     let [NewEvent { kind, logged_text, .. }] = &events[..] else { panic!("{events:?}") };
 
-    assert!(kind.text().starts_with("web001 is off"), "{kind:?}");
-    assert!(logged_text.starts_with(&format!("{}: power it on", kind.text())), "{logged_text}");
+    assert!(kind.text().plain().starts_with("web001 is off"), "{kind:?}");
+    assert!(
+        logged_text.plain().starts_with(&format!("{}: power it on", kind.text().plain())),
+        "{logged_text:?}"
+    );
 }
 
 #[test]
@@ -95,7 +98,7 @@ fn a_removal_by_another_dropscale_is_no_warning() {
         );
         events
             .iter()
-            .map(|event| format!("{:?}: {}", event.level(), event.text()))
+            .map(|event| format!("{:?}: {}", event.level(), event.text().plain()))
             .collect::<Vec<_>>()
             .concat()
     };
@@ -135,11 +138,11 @@ fn a_problem_is_reported_once_and_once_when_it_is_resolved() {
     let mut changes = Changes::default();
     let mut compare = |status| compare(&mut changes, &observation(1..=3, status));
     let off = compare(DropletStatus::Off);
-    assert!(off.len() == 1 && off[0].text().starts_with("3 droplets"), "{off:?}");
+    assert!(off.len() == 1 && off[0].text().plain().starts_with("3 droplets"), "{off:?}");
     assert_eq!(compare(DropletStatus::Off), []);
     let resolved = compare(DropletStatus::Active);
     assert!(
-        resolved.len() == 1 && resolved[0].text().ends_with("web003) are on again"),
+        resolved.len() == 1 && resolved[0].text().plain().ends_with("web003) are on again"),
         "{resolved:?}"
     );
 }
@@ -171,7 +174,7 @@ fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
     let text = "web002 is healthy again".to_owned();
     assert_eq!(
         compare(&mut changes, &seen),
-        [EventKind::FindingResolved { droplet: Some(DropletId(2)), text }]
+        [EventKind::FindingResolved { droplet: Some(DropletId(2)), text: text.into() }]
     );
 }
 

@@ -44,7 +44,7 @@ use crate::control::worker::controller::runner::{Cancellation, OperationRunner};
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
 use crate::model::cluster::{
-    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, Urgency,
+    Advice, Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, Urgency,
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
@@ -99,7 +99,7 @@ enum ClusterJob {
     CleanedUp(Box<Controller>),
     FetchedDetail(DropletDetail),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
-    TookSnapshot(String, Result<Image, String>),
+    TookSnapshot(String, Result<Image, Advice>),
 }
 
 pub(super) struct ClusterTask<'a> {
@@ -447,7 +447,7 @@ impl<'a> ClusterTask<'a> {
             "{} of {} serving. {}",
             decision.serving,
             decision.count,
-            decision.sentence(&evaluation.explanation())
+            decision.sentence(&evaluation.explanation()).plain()
         );
 
         let is_autoscaling = self.is_autoscaling();
@@ -461,7 +461,11 @@ impl<'a> ClusterTask<'a> {
         if let Some(writer) = &self.shared.journal_writer
             && let Some(text) = writer.take_error()
         {
-            events.push(EventKind::Finding { level: Level::Warning, droplet: None, text });
+            events.push(EventKind::Finding {
+                level: Level::Warning,
+                droplet: None,
+                text: text.into(),
+            });
         }
 
         for event in events {

@@ -254,7 +254,7 @@ impl ClusterTask<'_> {
 
         let steering = self.controls.steering.for_next_operation();
         self.controls = OperationControls::new(Some(&operation.change), steering);
-        let reporter = self.reporter_with_cause(operation.cause());
+        let reporter = self.reporter_with_cause(operation.cause().plain());
         self.state.workload.current = Some(operation.clone());
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
@@ -388,7 +388,7 @@ pub(super) fn mark_crashed(state: &mut ClusterState, now: Timestamp) {
 
     let operation = Arc::make_mut(operation);
     let text = "Internal error. Check the cluster after the next refresh";
-    operation.outcome = Some(Outcome::Failed(text.to_owned()));
+    operation.outcome = Some(Outcome::Failed(text.into()));
     operation.ended_at = Some(now);
     for clone in &mut operation.clones {
         clone.end_phase(now);

@@ -32,7 +32,7 @@ impl ClusterTask<'_> {
 
         let is_accepted = reversal == Some(Reversal::Requested);
         let level = if is_accepted { Level::Info } else { Level::Warning };
-        self.log(EventKind::Finding { level, droplet: Some(id), text });
+        self.log(EventKind::Finding { level, droplet: Some(id), text: text.into() });
     }
 
     fn name_in_operation(&self, id: DropletId) -> Option<String> {
@@ -43,7 +43,7 @@ impl ClusterTask<'_> {
     /// Logs a cancelled removal as a success, although its outcome is a refusal.
     pub(super) fn record_taken_back(&mut self, end: &OperationEnd) {
         let Some(outcome) = &end.state.outcome else { return };
-        let text = outcome.text().to_owned();
+        let text = outcome.text();
         self.log(EventKind::Finding { level: Level::Done, droplet: end.state.droplet(), text });
         self.must_refresh = true;
     }

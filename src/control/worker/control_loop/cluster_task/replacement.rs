@@ -14,7 +14,7 @@ use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::driver::Driver;
 use crate::control::worker::driver::replacement::Replacement;
-use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
+use crate::model::cluster::{Advice, Droplet, DropletId, Nonce, ToAdvice, advise};
 use crate::model::findings::Level;
 
 /// A replacement that was confirmed here, and has not ended.
@@ -39,7 +39,7 @@ impl RunningReplacement {
 
 pub(super) enum News {
     Progress(OperationState),
-    Message(Level, String),
+    Message(Level, Advice),
     /// The next step removes this clone.
     Removal(DropletId),
 }
@@ -59,7 +59,7 @@ impl ClusterTask<'_> {
         let droplet = match self.find_replaceable(id) {
             Ok(droplet) => droplet,
             Err(why) => {
-                let text = format!("Nothing was replaced: {why}");
+                let text = advise!("Nothing was replaced: {}", why);
                 self.log(EventKind::Finding { level: Level::Warning, droplet: Some(id), text });
                 return;
             }
@@ -76,15 +76,15 @@ impl ClusterTask<'_> {
         self.publish_queue();
     }
 
-    fn find_replaceable(&self, id: DropletId) -> Result<Droplet, String> {
+    fn find_replaceable(&self, id: DropletId) -> Result<Droplet, Advice> {
         if let Some(refusal) = &self.shared.refusal {
-            return Err(refusal.to_string());
+            return Err(refusal.to_advice());
         }
         if let Some(running) = &self.inbox.replacement {
-            return Err(format!("the replacement of {} is still running", running.droplet.name));
+            return Err(advise!("the replacement of {} is still running", running.droplet.name));
         }
         let droplet = self.state.observation().and_then(|cluster| cluster.droplet(id));
-        droplet.cloned().ok_or_else(|| format!("droplet {id} is not in the cluster"))
+        droplet.cloned().ok_or_else(|| advise!("droplet {id} is not in the cluster"))
     }
 
     /// Returns a future that runs a replacement. The future keeps the state's publisher alive, so
@@ -101,8 +101,8 @@ impl ClusterTask<'_> {
 
         async move {
             // Sending fails if the control loop has ended.
-            let tell = |level, text: String| drop(sender.send(News::Message(level, text)));
-            let say = |text: &str| tell(Level::Info, text.to_owned());
+            let tell = |level, text: Advice| drop(sender.send(News::Message(level, text)));
+            let say = |text: &Advice| tell(Level::Info, text.clone());
             let progress = sender.clone();
             let report: Reporter =
                 Arc::new(move |state| drop(progress.send(News::Progress(state.clone()))));
@@ -117,14 +117,14 @@ impl ClusterTask<'_> {
             let end = driver.replace_clone(&mut replacement, &begin).await;
 
             let observation = driver.observation.as_deref();
-            let result = replacement.describe(observation).to_string();
+            let result = replacement.describe(observation).to_advice();
             match end {
                 // The event of its only operation says the same.
                 Ok(()) if replacement.only_deletes && replacement.is_removed() => {}
                 Ok(()) => tell(Level::Info, result),
                 Err(error) => {
-                    let why = start_sentence(&error.describe(), observation);
-                    tell(Level::Warning, format!("{why}. {result}"));
+                    let why = error.describe().into_sentence(observation);
+                    tell(Level::Warning, advise!("{}. {}", why, result));
                 }
             }
         }
@@ -144,7 +144,7 @@ impl ClusterTask<'_> {
                 if is_new {
                     let kind = operation.kind;
                     let droplet = kind.is_scale_down().then_some(running.leaving);
-                    self.log(EventKind::OperationStarted { kind, droplet, reason });
+                    self.log(EventKind::OperationStarted { kind, droplet, reason: reason.into() });
                 }
                 self.show_step(operation);
             }

@@ -11,7 +11,7 @@ use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::ConsistentCloud;
-use crate::model::cluster::{Droplet, Image, Observation};
+use crate::model::cluster::{Advice, Droplet, Image, Observation, advise};
 use crate::model::findings::Level;
 use crate::model::policy::Warnings;
 use crate::model::release::Deployment;
@@ -43,13 +43,17 @@ impl ClusterTask<'_> {
             "Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released",
             base.name
         );
-        self.log(EventKind::Finding { level: Level::Info, droplet: Some(base.id), text });
+        self.log(EventKind::Finding {
+            level: Level::Info,
+            droplet: Some(base.id),
+            text: text.into(),
+        });
 
         let cloud =
             ConsistentCloud::new(Arc::clone(&self.shared.cloud), &self.state.spec.timing).strict();
         let spec = Arc::clone(&self.state.spec);
         self.jobs.spawn(async move {
-            let report = &|_: &str| {};
+            let report = &|_: &Advice| {};
             let release = SnapshotRelease::new(&spec, &deployment);
             let taker =
                 SnapshotTaker { cloud: &cloud, report, release: Some(&release), reminds: false };
@@ -59,7 +63,7 @@ impl ClusterTask<'_> {
     }
 
     /// Starts the release, unless another one has taken its place.
-    pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, String>) {
+    pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, Advice>) {
         let release = self.inbox.queue.get(Lane::Snapshot);
         if release.and_then(WaitingChange::awaited_snapshot).is_none_or(|it| it.snapshot != name) {
             return;
@@ -68,7 +72,7 @@ impl ClusterTask<'_> {
             Ok(image) => image,
             Err(text) => {
                 let kind = Kind::Deploy;
-                let outcome = Outcome::Failed(text);
+                let outcome = Outcome::Failed(text.into());
                 self.fail_snapshot(EventKind::OperationEnded { kind, droplet: None, outcome });
                 return;
             }
@@ -92,11 +96,12 @@ impl ClusterTask<'_> {
         };
 
         let state = &self.state;
-        *text = match (&end.errors[..], state.observation()) {
+        let advice = match (&end.errors[..], state.observation()) {
             ([OperationError::Refused(refusal)], Some(observation)) => {
                 deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
             }
-            _ => format!("{text}. {}", deployment.advise_release()),
+            _ => advise!("{}. {}", *text, deployment.advise_release()),
         };
+        *text = advice.into();
     }
 }

@@ -19,7 +19,7 @@ use crate::control::worker::control_loop::start_time::StartTime;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::renewed_tag::{RenewedTag, TagKind};
-use crate::model::cluster::{DropletId, Urgency};
+use crate::model::cluster::{Advice, DropletId, Urgency, advise};
 use crate::model::findings::Level;
 use crate::model::policy::{Warning, Warnings};
 use crate::util::text::capitalize;
@@ -92,7 +92,10 @@ impl ClusterTask<'_> {
         } else {
             let (verb, object) = entry.change.action(self.state.observation());
             let name = capitalize(&verb.ongoing(&object));
-            let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
+            let text = advise!(
+                "{name} has to be confirmed again: {}",
+                Advice::join(warnings.iter(), "; ")
+            );
             self.log(notice(Level::Warning, text));
             self.state.unconfirmed = Some(Arc::new(entry.change));
             self.inbox.queue.cancel(lane, Cancellation::Unconfirmed)
@@ -303,9 +306,9 @@ fn awaits_clones(change: &WaitingChange, state: &ClusterState) -> bool {
 }
 
 fn too_late() -> EventKind {
-    notice(Level::Warning, "Too late to withdraw: nothing is waiting any more".to_owned())
+    notice(Level::Warning, "Too late to withdraw: nothing is waiting any more")
 }
 
-fn notice(level: Level, text: String) -> EventKind {
-    EventKind::Finding { level, droplet: None, text }
+fn notice(level: Level, text: impl Into<Advice>) -> EventKind {
+    EventKind::Finding { level, droplet: None, text: text.into() }
 }
