@@ -128,7 +128,7 @@ pub fn advise_addition(clones: usize) -> Advice {
     if clones == 1 {
         return Advice::new("To add a droplet first, ").run(Remedy::AddDroplet);
     }
-    Advice::new("To add droplets first, ").run(Remedy::command(format!(" scale +{clones}")))
+    Advice::new("To add droplets first, ").run(Remedy::command(format!("scale +{clones}")))
 }
 
 fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> Advice {

@@ -170,7 +170,7 @@ fn blame_new_clones(
     let which = clones.number("it", "the new clones");
     let mut step = clones.with_remedy(&format!("take {which} out"), Remedy::Detach);
     if observation.pause().is_none() {
-        step = step.then(", and ").run(Remedy::command(" pause 30m")).then(", which stops growth");
+        step = step.then(", and ").run(Remedy::command("pause 30m")).then(", which stops growth");
     }
     if spec.clone.check.is_none() {
         step = step.then(". `clone.check` prevents this in future");
