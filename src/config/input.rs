@@ -223,9 +223,9 @@ impl<'a> Input<'a> {
     }
 
     /// Records a problem with the value of a setting.
-    pub fn problem(&mut self, key: &str, text: impl Into<String>) {
+    pub fn problem(&mut self, key: &str, text: impl Into<Advice>) {
         let origin = self.setting(key).map(|setting| setting.origin.clone());
-        self.problems.push(ConfigError { origin, text: text.into().into() });
+        self.problems.push(ConfigError { origin, text: text.into() });
     }
 
     /// Records a warning about the value of a setting.

@@ -61,11 +61,11 @@ mod tests {
         let settings = VariableSettings { cluster: "web".to_owned(), variables };
         let snapshot = || Setting::new("snapshot");
         for (setting, expected) in [
-            (snapshot().to_text("v2"), "the variable SNAPSHOT to \"v2\""),
-            (snapshot().to_text("v2").of_cluster("web"), "the variable SNAPSHOT to \"v2\""),
+            (snapshot().with_text("v2"), "the variable SNAPSHOT to \"v2\""),
+            (snapshot().with_text("v2").of_cluster("web"), "the variable SNAPSHOT to \"v2\""),
             (snapshot(), "the variable SNAPSHOT"),
             (snapshot().of_cluster("db"), "`snapshot` in [clusters.db]"),
-            (Setting::new("tag").to_text("a"), "`tag = \"a\"` in the configuration"),
+            (Setting::new("tag").with_text("a"), "`tag = \"a\"` in the configuration"),
         ] {
             assert_eq!(settings.redirect(Advice::from(&setting)), expected);
         }

@@ -117,7 +117,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
 
     let mut release = json!(ReleaseProgress::new(observation, spec, &evaluation.policy));
     if let Some(running) = Rollout::running(observation, spec, &evaluation.policy) {
-        release["advice"] = command_flags.complete(&running.current_advice()).into();
+        release["advice"] = command_flags.complete(running.current_advice()).into();
     }
 
     json!({
@@ -133,7 +133,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "decision": **decision,
         "diagnosis": evaluation.diagnosis.cause(decision),
         "capacity": evaluation.assessment.capacity.and_then(capacity),
-        "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
+        "next": { "state": next.key(), "text": command_flags.complete(next.describe(situation)) },
         "findings": values.problems().to_json(|text| command_flags.complete(text)),
         "release": release,
         "usage": usage,

@@ -181,7 +181,7 @@ mod tests {
             unfinished(&before, &after).len()
         };
         assert_eq!(finish(Outcome::Failed("stopped".into())), 1);
-        assert_eq!(finish(Outcome::Done(Default::default())), 0);
+        assert_eq!(finish(Outcome::Done("".into())), 0);
         assert_eq!(unfinished(&Fixture::new(3).build(), &after), [""; 0]);
     }
 }

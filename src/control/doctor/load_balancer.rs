@@ -146,7 +146,10 @@ impl BalancerFault {
                     "the cluster's droplets are behind the load balancer {other:?}, not {name:?}"
                 ),
                 "New droplets get the requests of another application.",
-                advise!("Set {}", Setting::new("load_balancer").to_text(other).of_cluster(cluster)),
+                advise!(
+                    "Set {}",
+                    Setting::new("load_balancer").with_text(other).of_cluster(cluster)
+                ),
             ),
             Self::OtherTag { name, tag, settings } => (
                 format!(

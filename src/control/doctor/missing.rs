@@ -22,7 +22,7 @@ pub fn find(problem: &Problem, facts: &Facts<'_>) -> Option<Advice> {
         Problem::NoLoadBalancer { name, closest } => match facts.other_load_balancer() {
             Some(other) => Some(advise!(
                 "Set {}",
-                Setting::new("load_balancer").to_text(&other.name).of_cluster(&facts.spec.name)
+                Setting::new("load_balancer").with_text(&other.name).of_cluster(&facts.spec.name)
             )),
             None if closest.is_none() => {
                 Some(advise!("Create it: {}", load_balancer::create(name, facts)))
@@ -44,7 +44,7 @@ fn choose_tag(base: &Droplet, facts: &Facts<'_>) -> Advice {
     if let Some(existing) = similar.or(base_tags.next()) {
         return advise!(
             "Set {}",
-            Setting::new("tag").to_text(existing).of_cluster(&facts.spec.name)
+            Setting::new("tag").with_text(existing).of_cluster(&facts.spec.name)
         );
     }
     advise!("Tag it: `{}`", advice::tag_droplet(base.id, tag))
@@ -66,7 +66,7 @@ fn choose_base(name: &str, facts: &Facts<'_>) -> Advice {
     });
 
     let set = |base: &str| {
-        advise!("Set {}", Setting::new("base_droplet").to_text(base).of_cluster(&spec.name))
+        advise!("Set {}", Setting::new("base_droplet").with_text(base).of_cluster(&spec.name))
     };
     match best.map(|member| &member.droplet) {
         // The configuration warns of a name that looks like a clone's.

@@ -38,7 +38,7 @@ fn read_setting(text: &str) -> Option<(Advice, &str)> {
     let (setting, after) = text.split_once('`')?;
     let after = after.strip_prefix(" in the configuration")?;
     let setting = match setting.split_once(" = ") {
-        Some((key, value)) => Setting::new(key).to(value),
+        Some((key, value)) => Setting::new(key).with_value(value),
         None => Setting::new(setting),
     };
     Some((setting.to_advice(), after))

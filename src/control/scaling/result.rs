@@ -208,12 +208,11 @@ impl ResultText {
         let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
         let [singular, plural] = self.texts;
         let predicate = if names.len() > 1 { plural } else { singular };
-        let gap = if predicate.is_empty() { "" } else { " " };
-        let names = match names {
-            [only] => only.to_advice(),
-            several => Advice::names(several.iter().map(|name| name.plain())),
-        };
-        advise!("{}{version}{gap}{predicate}", names)
+        if predicate.is_empty() {
+            // These are whole sentences, which can contain commands.
+            return Advice::join(names.iter().copied(), ", ").then(version);
+        }
+        advise!("{}{version} {predicate}", Advice::names(names.iter().map(|name| name.plain())))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A command that reaches another cluster than the message meant can delete the wrong droplet. So
 //! nothing that can contain a command has `Display`, and `format!` refuses it. Write such a text
-//! with [`advise!`] instead, and call [`Advice::plain`] only where it is shown or stored.
+//! with `advise!` instead, and call [`Advice::plain`] only where it is shown or stored.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -289,13 +289,13 @@ impl Setting {
     }
 
     #[must_use]
-    pub fn to(self, value: impl fmt::Display) -> Self {
+    pub fn with_value(self, value: impl fmt::Display) -> Self {
         Self { value: Some(value.to_string()), ..self }
     }
 
     #[must_use]
-    pub fn to_text(self, value: impl fmt::Display) -> Self {
-        self.to(format_args!("\"{value}\""))
+    pub fn with_text(self, value: impl fmt::Display) -> Self {
+        self.with_value(format_args!("\"{value}\""))
     }
 
     #[must_use]
@@ -312,7 +312,7 @@ impl Setting {
     }
 }
 
-/// The advice that [`advise!`] is writing. The template's words and its values arrive in order.
+/// The advice that `advise!` is writing. The template's words and its values arrive in order.
 #[derive(Default)]
 pub(crate) struct Draft(RefCell<Advice>);
 

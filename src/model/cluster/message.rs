@@ -5,7 +5,7 @@ use serde::{Serialize, Serializer};
 use super::{Advice, ToAdvice};
 
 /// One or more sentences, without the last full stop.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Message {
     /// The first sentence, which says what has happened.
     pub headline: Advice,
@@ -71,6 +71,15 @@ impl<T: Into<Advice>> From<T> for Message {
         Self::new(headline)
     }
 }
+
+/// Two messages are the same if they read the same, wherever their headlines end.
+impl PartialEq for Message {
+    fn eq(&self, other: &Self) -> bool {
+        self.plain() == other.plain()
+    }
+}
+
+impl Eq for Message {}
 
 impl Serialize for Message {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

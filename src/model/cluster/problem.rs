@@ -182,7 +182,7 @@ impl Problem {
                 "if the cluster has none, write `load_balancer = false` without quotes".into()
             }
             Self::NoLoadBalancer { closest: Some(closest), .. } => {
-                advise!("set {}", Setting::new("load_balancer").to_text(closest))
+                advise!("set {}", Setting::new("load_balancer").with_text(closest))
             }
             Self::NoLoadBalancer { .. } => {
                 advise!("create it, or correct {}", Setting::new("load_balancer"))
@@ -191,7 +191,7 @@ impl Problem {
                 "set `load_balancer` to an ID from `doctl compute load-balancer list`".into()
             }
             Self::NoSnapshot { closest: Some(closest), .. } => {
-                advise!("set {}", Setting::new("snapshot").to_text(closest))
+                advise!("set {}", Setting::new("snapshot").with_text(closest))
             }
             Self::NoSnapshot { .. } => {
                 advise!("create it from the base droplet, or correct {}", Setting::new("snapshot"))
@@ -205,7 +205,7 @@ impl Problem {
                 Advice::new("release it with ").name(Remedy::command(format!("deploy {newest}")))
             }
             Self::SeveralSnapshots { newest, .. } => {
-                advise!("delete the others, or set {}", Setting::new("snapshot").to_text(newest))
+                advise!("delete the others, or set {}", Setting::new("snapshot").with_text(newest))
             }
             Self::NoHttpMetrics { .. } => "use another metric, such as `cpu`".into(),
             Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {

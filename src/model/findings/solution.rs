@@ -53,7 +53,7 @@ impl FindingGroup<'_> {
             FindingKind::Problem(problem) => problem.advice(),
             FindingKind::Release(found) => found.solution(command),
             FindingKind::TooManyDroplets { count, .. } => {
-                advise!("to keep them, set {}", Setting::new("max").to(count))
+                advise!("to keep them, set {}", Setting::new("max").with_value(count))
             }
             FindingKind::MassFailure(_) if command.is_none() => Advice::new(
                 "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \

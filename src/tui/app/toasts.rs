@@ -77,7 +77,7 @@ impl App {
                     let text = format!("{}: {}", cluster.spec.name, describe(event).plain());
                     self.toast(event.level(), text);
                 } else if self.shared.is_paused || !is_told(event, cluster, self.tab()) {
-                    let text = self.page_context().complete(&describe(event));
+                    let text = self.page_context().complete(describe(event));
                     let id = if is_answer(event) { None } else { Some(event.id) };
                     self.add_toast(event.level(), text, false, id);
                 }

@@ -66,7 +66,7 @@ impl EventDetails {
         for event in &self.related {
             let time =
                 Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
-            lines.push(Line::from(vec![time, context.complete(&event.text()).into()]));
+            lines.push(Line::from(vec![time, context.complete(event.text()).into()]));
         }
         lines.into_iter().map(|line| context.highlight(line)).collect()
     }

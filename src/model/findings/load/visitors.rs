@@ -187,8 +187,7 @@ impl LoadText<'_> {
 
     /// Advises on a learned limit. An unconfirmed one may be false, so no target is suggested.
     fn advise_on_limit(&self, limit: &Limit) -> Advice {
-        let forget =
-            Advice::new("if the limit is wrong, ").run(Remedy::command("limits --forget"));
+        let forget = Advice::new("if the limit is wrong, ").run(Remedy::command("limits --forget"));
         if !limit.learned.is_confirmed() {
             return forget;
         }

@@ -119,7 +119,7 @@ impl<'a> RollingCommand<'a> {
             if !session.dry_run {
                 return Err(Failure::new(Exit::Failed, &overload));
             }
-            self.warn(&advise!("the series would stop at once: {}", overload));
+            self.warn(advise!("the series would stop at once: {}", overload));
         } else if let Some(warning) = limit_warning(&batches, &evaluation) {
             self.warn(&warning);
         } else if let Some(warning) = load_warning(&batches, &evaluation) {

@@ -201,7 +201,7 @@ impl<'a> ReleaseSteps<'a> {
             }
             // The driver only reports a hold every few minutes, but its numbers change sooner.
             if let PacedStep::Postponed(hold) = &step {
-                board.set_status(&self.session.command_flags.complete(&hold.describe(observation)));
+                board.set_status(&self.session.command_flags.complete(hold.describe(observation)));
             }
         });
     }

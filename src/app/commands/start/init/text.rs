@@ -230,7 +230,7 @@ impl SetupPlan {
         }
         match &built.load_balancer {
             Some(_) if built.is_healthy => {}
-            Some(balancer) => next.push(flags.complete(&self.health_warning(balancer))),
+            Some(balancer) => next.push(flags.complete(self.health_warning(balancer))),
             None => next.push(format!(
                 "Set `clone.drain` in {}. Until then, no clone is removed automatically",
                 self.path.display()

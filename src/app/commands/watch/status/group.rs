@@ -115,7 +115,7 @@ impl ProblemReader<'_> {
 fn outages(problems: &ProblemList, watched: &WatchedGroup, style: Style) -> String {
     let mut text = String::new();
     for problem in problems.iter().filter(|problem| problem.level == Level::Error) {
-        let line = watched.account.command_flags.complete(&problem.text());
+        let line = watched.account.command_flags.complete(problem.text());
         text += &text::finding_line(problem.level, &line, style);
     }
     if !text.is_empty() {
