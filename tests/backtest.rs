@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dropscale::backtest::replay::{Droplets, replay, replayable};
-use dropscale::backtest::{ReplayOutcome, Traffic};
+use dropscale::backtest::{Bottlenecks, ReplayOutcome, Traffic};
 use dropscale::cluster::{Metric, Price, Sample};
 use dropscale::policy::{ForecastMode, Policy, ScalingMode};
 use dropscale::simulator::Scenario;
@@ -42,9 +42,11 @@ fn run(traffic: &Traffic, policy: &Policy) -> ReplayOutcome {
         traffic,
         &[],
         DROPLETS,
+        &Bottlenecks::default(),
         &Scenario::named("demo").unwrap().cluster_spec(),
         &replayable(policy).unwrap(),
     )
+    .outcome
 }
 
 #[test]
@@ -117,7 +119,8 @@ fn a_forecast_learns_from_earlier_traffic() {
     let [reactive, forecast] = [ForecastMode::Off, ForecastMode::Full].map(|mode| {
         let policy = replayable(&Policy { forecast: mode, ..policy(60.0) }).unwrap();
         let spec = Scenario::named("demo").unwrap().cluster_spec();
-        replay(&Traffic::new(last_days).unwrap(), earlier, DROPLETS, &spec, &policy)
+        let traffic = Traffic::new(last_days).unwrap();
+        replay(&traffic, earlier, DROPLETS, &Bottlenecks::default(), &spec, &policy).outcome
     });
     assert!(reactive.overloaded > Duration::from_secs(240), "{:?}", reactive.overloaded);
     assert_eq!(forecast.overloaded, Duration::ZERO);
@@ -134,7 +137,9 @@ fn a_day_of_steady_traffic_with_noise_has_at_most_three_changes() {
     let (earlier, last_days) = all.split_at(10 * 24 * 30);
     let policy = replayable(&Policy { forecast: ForecastMode::Full, ..policy(60.0) }).unwrap();
     let spec = Scenario::named("demo").unwrap().cluster_spec();
-    let outcome = replay(&Traffic::new(last_days).unwrap(), earlier, DROPLETS, &spec, &policy);
+    let traffic = Traffic::new(last_days).unwrap();
+    let outcome =
+        replay(&traffic, earlier, DROPLETS, &Bottlenecks::default(), &spec, &policy).outcome;
     assert!(outcome.changes.unwrap() <= 3, "{:?}", outcome.changes);
 }
 

@@ -56,7 +56,7 @@ impl Recording {
 
         let options = TraceOptions { rows_are_minutes: true, ..trace.format.clone() };
         let format_setting = |name: &str, value: &str| format!("format = {{ {name} = {value:?} }}");
-        let (recorded, source) = trace::read_with_source(file, &options)
+        let (recorded, source) = trace::read(file, &options)
             .map_err(|error| format!("the trace {shown}: {}", error.explain(format_setting)))?;
 
         let start = recorded.samples.first().map(|sample| sample.at).unwrap_or_default();

@@ -11,6 +11,7 @@ use super::theme::appearance::{Appearance, ThemeChoice};
 use super::{Colors, Theme};
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
+use crate::config::keymap::PageName;
 use crate::io::cloud::{Clock, SystemClock};
 use crate::io::live::LiveSource;
 use crate::io::logs::LogReader;
@@ -33,10 +34,8 @@ pub struct Options {
     pub mouse: bool,
     /// The index of the cluster that is shown first.
     pub cluster: usize,
-    /// Whether the list of clusters is shown first.
-    pub shows_clusters: bool,
-    /// The page that is opened first, by its name in the key bindings.
-    pub first_page: Option<&'static str>,
+    /// The page that is opened first, instead of the overview.
+    pub first_page: Option<PageName>,
     /// Whether live values are read before their page is opened.
     pub is_live: bool,
     /// Whether charts may use braille.
@@ -97,7 +96,6 @@ impl Options {
             columns: None,
             mouse: false,
             cluster: 0,
-            shows_clusters: false,
             first_page: None,
             is_live: false,
             // The fonts of a text console lack braille.

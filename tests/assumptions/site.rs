@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::ScalingRecord;
-use dropscale::control::doctor::{Facts, Program, diagnose};
+use dropscale::control::doctor::{Facts, KeyNeed, Program, diagnose};
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
@@ -91,10 +91,15 @@ impl Site {
             Err(error) => return error.to_string(),
         };
         let program = Program::default();
-        let facts =
-            Facts::read(&*self.cloud, spec, policy, &seen.observation, &seen.findings, program);
-        let problems: Vec<String> =
-            diagnose(&facts.await).into_iter().map(|it| it.problem.plain()).collect();
+        let observation = &seen.observation;
+        let (facts, _) =
+            Facts::read(&*self.cloud, spec, policy, observation, &seen.findings, program).await;
+        let base = observation.members.iter().find(|it| Some(it.droplet.id) == observation.base);
+        let key_need = KeyNeed::of(base.and_then(|base| base.droplet.image.as_ref()));
+        let problems: Vec<String> = diagnose(&facts, &key_need, &seen.problems)
+            .into_iter()
+            .map(|it| it.problem.plain())
+            .collect();
         problems.join("\n")
     }
 

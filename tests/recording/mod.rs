@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster, time};
 use dropscale::cluster::{Health, Metric, Sample, Series};
 use dropscale::control::recording::{
-    LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits,
-    find_incidents, read_live,
+    LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits, read_live,
 };
 use dropscale::model::findings::Level;
 use dropscale::scaling::{Kind, Outcome};
@@ -79,29 +78,6 @@ fn a_check_from_the_boot_of_a_new_droplet_is_no_failure() {
         replay(folder.path()).lanes[1].condition(time(START), time(START + 60))
             < Some(LaneState::Failing)
     );
-}
-
-#[test]
-fn an_incident_tells_of_the_start_and_the_end_of_a_symptom_even_without_a_recovery() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = RecordedCluster::new(3, START, folder.path(), "a", RETENTION);
-    cluster.pass(600);
-    cluster.members[2].health = Health::Unhealthy;
-    cluster.pass(240);
-    (cluster.members[2].health, cluster.members[2].attached) = (Health::Unknown, false);
-    cluster.pass(240);
-
-    let recording = read(folder.path());
-    let now = time(cluster.second);
-    let incidents = find_incidents(&recording, &replay(folder.path()), &cluster.state.policy, now);
-    let [healthy, failed] = [1, 2].map(|index| Some(cluster.members[index].droplet.id));
-    let reported = |droplet| -> Vec<i64> {
-        let refreshes = (0..1080).step_by(30);
-        refreshes.filter(|second| incidents[0].tells_of(time(START + second), droplet)).collect()
-    };
-    assert_eq!(reported(failed), [600, 840]);
-    assert_eq!(reported(None), [600, 840]);
-    assert!(reported(healthy).is_empty());
 }
 
 #[test]
@@ -256,7 +232,7 @@ fn the_first_version_of_the_format_is_read() {
         (Some(time(START + 240)), 1)
     );
     assert_eq!(
-        (replay.events[0].level, &*replay.last_words[0].log[0]),
+        (replay.events[0].level, &*replay.final_logs[0].log[0]),
         (Level::Warning, "ERROR no database")
     );
     assert_eq!(replay.events[1].operation.as_ref().unwrap().0, "down");
@@ -316,7 +292,7 @@ fn what_1e8ab29_has_recorded_is_read_by_those_who_know_its_droplets() {
             .unwrap();
         assert_eq!(recording.damaged, 0);
         let replay = Playback::new(&recording, &PastMetrics::default(), "");
-        (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.last_words.len())
+        (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.final_logs.len())
     };
     assert_eq!(
         [&[3_164_001, 3_164_007][..], &[3_164_001], &[7]].map(read),

@@ -8,7 +8,8 @@ use super::{rates, read};
 const LOG: &str = "a - - [02/Mar/2026:10:00:07 +0000] \"GET /für HTTP/1.1\" 200 5\n";
 
 fn read_bytes(bytes: &[u8]) -> Result<Trace, String> {
-    trace::read(bytes, &TraceOptions::default()).map_err(|error| error.to_string())
+    let read = trace::read(bytes, &TraceOptions::default());
+    read.map(|(trace, _)| trace).map_err(|error| error.to_string())
 }
 
 fn read_windows_1252(text: &str) -> Result<Trace, String> {

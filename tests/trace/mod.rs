@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use crate::sample::small_or_full;
 
 fn read_with(text: &str, options: &TraceOptions) -> Result<Trace, TraceError> {
-    trace::read(text.as_bytes(), options)
+    trace::read(text.as_bytes(), options).map(|(trace, _)| trace)
 }
 
 fn read(text: &str) -> Result<Trace, TraceError> {
@@ -459,7 +459,7 @@ proptest! {
     fn any_file_is_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200), text in "[0-9a-z\\[{\",;:.\n\t /+-]{0,200}") {
         for file in [&bytes[..], text.as_bytes()] {
             for rows_are_minutes in [false, true] {
-                let trace = trace::read(file, &TraceOptions { rows_are_minutes, ..TraceOptions::default() });
+                let trace = trace::read(file, &TraceOptions { rows_are_minutes, ..TraceOptions::default() }).map(|(trace, _)| trace);
                 let samples = trace.map_or_else(|_| Vec::new(), |trace| trace.samples);
                 prop_assert!(samples.iter().all(|sample| sample.value.is_finite() && sample.value >= 0.0));
             }
@@ -486,7 +486,7 @@ fn a_unit_counts_wherever_the_file_states_it() {
 fn an_endless_line_is_refused() {
     for start in ["", "time,requests\n0,1\n", "a - - [02/Mar/2026:13:05:00 +0100] \"GET /\"\n"] {
         let input = std::io::Read::chain(start.as_bytes(), std::io::repeat(b'x'));
-        let error = trace::read(input, &TraceOptions::default()).unwrap_err();
+        let error = trace::read(input, &TraceOptions::default()).err().unwrap();
         assert!(format!("{error:?}").contains("a line is larger than 1 MiB"), "{error:?}");
     }
 }

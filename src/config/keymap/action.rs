@@ -1,7 +1,5 @@
 //! The actions that keys trigger.
 
-use super::table::BINDINGS;
-
 /// An action that a key triggers. The table of key bindings describes each one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyAction {
@@ -135,7 +133,7 @@ pub(crate) enum KeyOperation {
 
 /// A tab, or a panel of the overview that can be enlarged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PageName {
+pub enum PageName {
     Overview,
     Live,
     Events,
@@ -144,27 +142,4 @@ pub(crate) enum PageName {
     Clusters,
     Chart,
     Droplets,
-}
-
-impl PageName {
-    /// Returns the word for this page in the released `Options::first_page`.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Overview => "overview",
-            Self::Live => "live",
-            Self::Events => "events",
-            Self::Release => "release",
-            Self::Why => "why",
-            Self::Clusters => "clusters",
-            Self::Chart => "chart",
-            Self::Droplets => "droplets",
-        }
-    }
-
-    pub fn from_word(word: &str) -> Option<Self> {
-        BINDINGS.iter().find_map(|binding| match binding.action {
-            KeyAction::Page(page) if page.word() == word => Some(page),
-            _ => None,
-        })
-    }
 }

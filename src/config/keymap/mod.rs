@@ -16,8 +16,7 @@ use crossterm::event::KeyEvent;
 pub use key::Key;
 pub use overrides::KeyOverride;
 
-/// The part of the interface in which a key is pressed. The library does not export this type, so
-/// adding a variant breaks no other program.
+/// The part of the interface in which a key is pressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyContext {
     Page,

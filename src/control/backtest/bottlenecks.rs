@@ -5,7 +5,7 @@ use crate::control::observe::Imbalance;
 use crate::model::cluster::LearnedLimit;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Bottlenecks {
+pub struct Bottlenecks {
     pub imbalance: Imbalance,
     pub limit: Option<LearnedLimit>,
 }

@@ -24,17 +24,7 @@ pub struct ChartColumn {
 }
 
 /// Divides the time into equal parts.
-pub fn columns(
-    traffic: &Traffic,
-    capacity: f64,
-    serving: &[Option<usize>],
-    count: usize,
-) -> Vec<Option<ChartColumn>> {
-    columns_with(traffic, capacity, &Bottlenecks::default(), serving, count)
-}
-
-/// Like [`columns`], with a busier droplet or a learned limit.
-pub(crate) fn columns_with(
+pub(crate) fn columns(
     traffic: &Traffic,
     capacity: f64,
     bottlenecks: &Bottlenecks,

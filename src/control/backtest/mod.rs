@@ -11,6 +11,6 @@ pub mod report;
 pub(crate) mod savings;
 mod traffic;
 
-pub(crate) use bottlenecks::Bottlenecks;
+pub use bottlenecks::Bottlenecks;
 pub use outcome::ReplayOutcome;
 pub use traffic::Traffic;

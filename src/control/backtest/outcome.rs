@@ -41,18 +41,8 @@ fn in_seconds<S: serde::Serializer>(duration: &Duration, serializer: S) -> Resul
 }
 
 impl ReplayOutcome {
-    /// Adds up the ticks.
-    pub fn new(
-        traffic: &Traffic,
-        droplets: Droplets,
-        ticks: &[Count],
-        changes: Option<usize>,
-    ) -> Self {
-        Self::with_bottlenecks(traffic, droplets, &Bottlenecks::default(), ticks, changes)
-    }
-
-    /// Like [`Self::new`]. The cluster is overloaded as soon as its busiest droplet is.
-    pub(crate) fn with_bottlenecks(
+    /// Adds up the ticks. The cluster is overloaded as soon as its busiest droplet is.
+    pub(crate) fn new(
         traffic: &Traffic,
         droplets: Droplets,
         bottlenecks: &Bottlenecks,

@@ -99,21 +99,9 @@ fn only_modelled(thresholds: &Thresholds) -> Thresholds {
     modelled
 }
 
-/// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests
-/// per second.
-pub fn replay(
-    traffic: &Traffic,
-    earlier: &[Sample],
-    droplets: Droplets,
-    spec: &ClusterSpec,
-    policy: &Policy,
-) -> ReplayOutcome {
-    replay_with(traffic, earlier, droplets, &Bottlenecks::default(), spec, policy).outcome
-}
-
-pub(super) struct Replayed {
+pub struct Replayed {
     pub outcome: ReplayOutcome,
-    pub forecast_gap: Option<ForecastGap>,
+    pub(crate) forecast_gap: Option<ForecastGap>,
 }
 
 /// The time in which a policy had to do without its forecast.
@@ -124,8 +112,9 @@ pub(crate) struct ForecastGap {
     pub why: UnusedForecast,
 }
 
-/// Like [`replay`], with a busier droplet or a learned limit.
-pub(super) fn replay_with(
+/// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests
+/// per second.
+pub fn replay(
     traffic: &Traffic,
     earlier: &[Sample],
     droplets: Droplets,
@@ -161,8 +150,7 @@ pub(super) fn replay_with(
         }
         ticks.push(replay.count());
     }
-    let outcome =
-        ReplayOutcome::with_bottlenecks(traffic, droplets, bottlenecks, &ticks, Some(changes));
+    let outcome = ReplayOutcome::new(traffic, droplets, bottlenecks, &ticks, Some(changes));
     Replayed { outcome, forecast_gap }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::chart::{ChartColumn, columns};
-use super::replay::{self, Count, Droplets, ForecastGap, Replayed, replay_with, replayable};
+use super::replay::{self, Count, Droplets, ForecastGap, Replayed, replay, replayable};
 use super::{Bottlenecks, ReplayOutcome, Traffic};
 use crate::io::trace::TraceUnit;
 use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
@@ -71,14 +71,9 @@ pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
 }
 
 impl Report {
-    /// Replays the traffic with each of these CPU targets, and with the configured policy.
-    pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
-        Self::with_bottlenecks(input, &Bottlenecks::default(), targets, spec, policy).0
-    }
-
-    /// Like [`Self::new`], with a busier droplet or a learned limit. Also returns the longest time
-    /// that a row has done without its forecast.
-    pub(crate) fn with_bottlenecks(
+    /// Replays the traffic with each of these CPU targets, and with the configured policy. Also
+    /// returns the longest time that a row has done without its forecast.
+    pub(crate) fn new(
         input: BacktestInput,
         bottlenecks: &Bottlenecks,
         targets: &[f64],
@@ -98,7 +93,7 @@ impl Report {
         for compared in policies_to_compare(&policy, targets, input.can_forecast()) {
             let BacktestInput { traffic, earlier, droplets, .. } = &input;
             let Replayed { outcome, forecast_gap } =
-                replay_with(traffic, earlier, *droplets, bottlenecks, spec, &compared);
+                replay(traffic, earlier, *droplets, bottlenecks, spec, &compared);
             gaps.extend(forecast_gap);
             rows.push(ReportRow {
                 title: title(&compared),
@@ -182,7 +177,8 @@ impl Report {
     fn hourly(&self, outcome: &ReplayOutcome, value: fn(ChartColumn) -> f64) -> Value {
         let BacktestInput { traffic, droplets, .. } = &self.input;
         let count = usize::try_from(traffic.duration().as_secs().div_ceil(3600)).unwrap_or(1);
-        let hours = columns(traffic, droplets.capacity, &outcome.serving, count);
+        let hours =
+            columns(traffic, droplets.capacity, &Bottlenecks::default(), &outcome.serving, count);
         hours.into_iter().map(|hour| hour.map(value).map(round)).collect()
     }
 }
@@ -255,13 +251,7 @@ impl BacktestInput {
             let serving = newest.value as usize;
             counts.push(Count { serving, billed: serving, is_at_maximum: false });
         }
-        Some(ReplayOutcome::with_bottlenecks(
-            &self.traffic,
-            self.droplets,
-            bottlenecks,
-            &counts,
-            None,
-        ))
+        Some(ReplayOutcome::new(&self.traffic, self.droplets, bottlenecks, &counts, None))
     }
 }
 

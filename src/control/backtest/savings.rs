@@ -89,7 +89,7 @@ impl Savings {
         let spec = ClusterSpec::watched("", Timing::default());
         // Without further targets, the assumed policy is the only row.
         let (mut report, _) =
-            Report::with_bottlenecks(input, &bottlenecks, &[], &spec, &assumed_policy(observation));
+            Report::new(input, &bottlenecks, &[], &spec, &assumed_policy(observation));
         let row = report.rows.pop().ok_or(NoEstimate::NoCapacity)?;
         let monthly = row.outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?;
 

@@ -48,22 +48,8 @@ pub struct Facts<'a> {
 }
 
 impl<'a> Facts<'a> {
-    /// Reads what an observation does not contain. What cannot be read is not checked.
+    /// Reads what an observation does not contain. Also returns what could not be read.
     pub async fn read(
-        cloud: &dyn Cloud,
-        spec: &'a ClusterSpec,
-        policy: &'a Policy,
-        observation: &'a Observation,
-        findings: &'a [Finding],
-        program: Program,
-    ) -> Self {
-        let (facts, _gaps) =
-            Self::read_with_gaps(cloud, spec, policy, observation, findings, program).await;
-        facts
-    }
-
-    /// Like [`Self::read`], and also returns what could not be read.
-    pub(crate) async fn read_with_gaps(
         cloud: &dyn Cloud,
         spec: &'a ClusterSpec,
         policy: &'a Policy,

@@ -6,7 +6,7 @@ use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Droplet, Image};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum KeyNeed {
+pub enum KeyNeed {
     /// Clones get a root password instead.
     Optional,
     /// `image` is a description, such as "a custom image".
@@ -31,7 +31,7 @@ impl KeyNeed {
         Self::of(image.as_ref())
     }
 
-    pub(super) fn of(image: Option<&Image>) -> Self {
+    pub fn of(image: Option<&Image>) -> Self {
         let Some(image) = image else { return Self::Unknown { distribution: None } };
         if image.is_custom {
             return Self::Required { image: "a custom image" };

@@ -44,7 +44,7 @@ pub(crate) use certificates::check_certificates;
 pub(crate) use clones::clone_differences;
 pub(crate) use connections::check_connections;
 pub use facts::{Facts, Program};
-pub(crate) use key_need::KeyNeed;
+pub use key_need::KeyNeed;
 pub(crate) use load_balancer::{check_health_port, second_balancers};
 pub(crate) use login::{LoginChecks, check_by_login};
 use serde::Serialize;
@@ -55,12 +55,11 @@ pub(crate) use unchecked::{AccountPart, Unchecked};
 pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
 use crate::model::cluster::{Advice, Droplet, DropletId};
-use crate::model::findings::{Level, Notice, ProblemList};
+use crate::model::findings::{Level, ProblemList};
 
 /// What a problem is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "the names say it")]
 pub enum Topic {
     Configuration,
     Token,
@@ -161,20 +160,7 @@ impl Diagnosis {
 }
 
 /// Makes all checks. Returns the most important problems first, and nothing for a healthy cluster.
-pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
-    let image = facts.base().and_then(|base| base.image.as_ref());
-    let notices = Notice::of_setup(facts.observation, facts.policy);
-    let problems = ProblemList::without_evaluation(facts.findings, notices);
-    diagnose_with(facts, &KeyNeed::of(image), &problems)
-}
-
-/// Like [`diagnose`], with what a request has shown about the image of clones, and with the problems
-/// of an evaluation.
-pub(crate) fn diagnose_with(
-    facts: &Facts<'_>,
-    key_need: &KeyNeed,
-    problems: &ProblemList,
-) -> Vec<Diagnosis> {
+pub fn diagnose(facts: &Facts<'_>, key_need: &KeyNeed, problems: &ProblemList) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));
     found.extend(findings::check(facts, problems));

@@ -62,7 +62,7 @@ impl AccountPart {
 
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Unchecked {
+pub struct Unchecked {
     pub part: AccountPart,
     pub error: CloudError,
 }

@@ -261,7 +261,7 @@ impl RecordedEvent {
 
 /// What was read from a failed clone before its removal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct LastWords {
+pub struct FinalLogs {
     pub at: i64,
     pub droplet: u64,
     pub name: String,
@@ -273,9 +273,6 @@ pub struct LastWords {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
 }
-
-/// The final logs of a failed clone. The struct keeps its old name for compatibility.
-pub type FinalLogs = LastWords;
 
 impl FinalLogs {
     pub(crate) fn new(

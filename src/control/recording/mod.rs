@@ -21,7 +21,7 @@ mod watch;
 mod writer;
 
 pub(crate) use entry::time;
-pub use entry::{FinalLogs, LaneState, LastWords, RecordedDroplet, RecordedEvent};
+pub use entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use final_logs::FinalLogsHooks;

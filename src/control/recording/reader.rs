@@ -45,8 +45,8 @@ pub struct RecordedPeriod {
     pub(super) releases: BTreeMap<i64, RecordedRelease>,
     /// The events, each with the ID of the process that recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    /// The final logs of failed clones. The field keeps its old name for compatibility.
-    pub last_words: Vec<FinalLogs>,
+    /// The final logs of failed clones.
+    pub final_logs: Vec<FinalLogs>,
     /// The number of lines that could not be parsed.
     pub damaged: usize,
     /// The files that are too long to be read.
@@ -140,7 +140,7 @@ impl RecordedPeriod {
             Ok(RecordedEntry::Traffic { at, values }) => add_samples(samples, None, at, values),
             Ok(RecordedEntry::Release(release)) => self.add_release(release),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::FinalLogs(final_logs)) => self.last_words.push(final_logs),
+            Ok(RecordedEntry::FinalLogs(final_logs)) => self.final_logs.push(final_logs),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written an unknown kind of entry.
             Err(error) if error.is_data() => {}

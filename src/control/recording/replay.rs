@@ -30,8 +30,8 @@ pub struct Playback {
     pub traffic: BTreeMap<Metric, Series>,
     /// The events that other processes recorded, oldest first.
     pub events: Vec<RecordedEvent>,
-    /// The final logs of droplets, oldest first. The name is part of the released library.
-    pub last_words: Vec<FinalLogs>,
+    /// The final logs of droplets, oldest first.
+    pub final_logs: Vec<FinalLogs>,
 }
 
 /// The life of a droplet.
@@ -80,7 +80,7 @@ impl Lane {
 impl Playback {
     /// Arranges a recording for display, together with the metrics that the API still has.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
-        let mut final_logs = recording.last_words.clone();
+        let mut final_logs = recording.final_logs.clone();
         final_logs.sort_by_key(|logs| logs.at);
 
         let lanes = lanes(recording);
@@ -99,7 +99,7 @@ impl Playback {
             means,
             traffic: traffic::combine(recording, history),
             events: recording.events_without(own_run),
-            last_words: final_logs,
+            final_logs,
         }
     }
 
@@ -167,7 +167,7 @@ fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
     add_refreshes(&mut lanes, recording);
 
     // A command records no refreshes, so only the final logs show when its clone was removed.
-    for final_logs in &recording.last_words {
+    for final_logs in &recording.final_logs {
         if let Some(lane) = lanes.get_mut(&final_logs.droplet)
             && lane.spans.is_empty()
             && lane.gone_by.is_none()

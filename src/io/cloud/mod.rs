@@ -24,8 +24,6 @@ pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
 pub(crate) use consistent::ConsistentCloud;
 pub(crate) use error::set_token_advice;
 pub use error::{CloudError, CloudErrorKind};
-#[doc(hidden)]
-pub use recent_requests::RecentRequests as RequestLog;
 pub use recent_requests::{RecentRequests, SentRequest};
 pub use request::ApiRequest;
 use tokio::time::{Instant, sleep};

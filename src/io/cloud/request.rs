@@ -61,7 +61,6 @@ impl ApiRequest {
 }
 
 /// The requests of the methods of [`Cloud`](super::Cloud) with the same names.
-#[expect(missing_docs, reason = "`Cloud` describes them")]
 impl ApiRequest {
     pub fn create_droplet(new: &NewDroplet) -> Self {
         Self::post(&["droplets"], "droplet:create", new.to_json()).not_idempotent()

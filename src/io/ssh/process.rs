@@ -89,11 +89,6 @@ impl From<SshError> for RemoteResult {
 }
 
 impl Ssh {
-    /// Logs in and starts a command in the user's shell.
-    pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
-        Ok(self.log_in(droplet, after_ready(command)).await?)
-    }
-
     /// Logs in and starts a request, which must print [`READY`] first.
     pub(super) async fn log_in(
         &self,
@@ -111,12 +106,6 @@ impl Ssh {
         timeout(LOGIN_TIMEOUT, login)
             .await
             .unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT).into()))
-    }
-
-    /// Runs a command without any input. The time limit starts after the login.
-    pub async fn run(&self, droplet: &Droplet, command: &str, limit: Duration) -> RemoteResult {
-        let command = RemoteCommand { line: command.to_owned(), input: Arc::default(), limit };
-        self.run_until(droplet, &command, future::pending()).await
     }
 
     /// Checks that the key allows a command, without running the command.

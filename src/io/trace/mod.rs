@@ -80,15 +80,8 @@ pub enum TraceZone {
     NoDates,
 }
 
-pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
-    read_with_source(input, options).map(|(trace, _)| trace)
-}
-
 /// Reads a file, and also returns which of its columns were used.
-pub(crate) fn read_with_source(
-    input: impl Read,
-    options: &TraceOptions,
-) -> Result<(Trace, TraceSource), TraceError> {
+pub fn read(input: impl Read, options: &TraceOptions) -> Result<(Trace, TraceSource), TraceError> {
     let text = read_head(zeros::skip_zeros(decode(input)))?;
     let head = &text.head;
     if is_binary(head) {

@@ -13,7 +13,7 @@ const MAX_NAMES: usize = 20;
 
 /// The columns that were read, by their quoted titles or else by their numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct TraceSource {
+pub struct TraceSource {
     time: Vec<String>,
     /// The columns with the numbers of requests. Empty if each line is one request.
     values: Vec<String>,

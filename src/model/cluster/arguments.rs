@@ -25,7 +25,7 @@ impl Observation {
     /// Returns the command that makes the load balancer's health check on a droplet.
     pub(crate) fn health_check_command(&self, droplet: &Droplet) -> Option<ShellCommand> {
         let droplets = self.members.iter().map(|member| &member.droplet);
-        Some(self.load_balancer.as_ref()?.health_check_command_among(droplet, droplets))
+        Some(self.load_balancer.as_ref()?.health_check_command(droplet, droplets))
     }
 
     /// Returns a command for one droplet, such as `dropscale attach 3164003`.

@@ -18,7 +18,6 @@ const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
 
 /// The reason why the removal of a finishing clone is stuck.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum StuckDrain {
     #[error("`clone.drain` fails")]
     Fails,

@@ -40,8 +40,6 @@ pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
 pub use finishing::StuckDrain;
 pub use format::{format_duration, format_time_left, seconds_left, short_list};
-// `dollars` and `plural` are re-exported because the library has released them under this path.
-pub use crate::util::amount::{dollars, plural};
 pub(crate) use format::{round_estimate, start_sentence};
 pub use hook::{HookCommand, Preparation};
 pub use intake::Intake;
@@ -64,8 +62,7 @@ pub(crate) use releases::caveats::{Caveats, CaveatsTag};
 pub(crate) use releases::proof::{SnapshotProof, SnapshotRequest};
 pub use releases::record::{ReleaseKind, ReleaseRecord};
 pub use releases::release::{
-    Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag,
-    replaces_tag,
+    Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, replaces_tag,
 };
 pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
@@ -105,7 +102,6 @@ pub use tags::presence::Presence;
 pub(crate) use tags::reservation::Reservation;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
-pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub(crate) use tags::single_run::SingleRun;
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
 pub(crate) use tags::table::{

@@ -184,11 +184,6 @@ impl Observation {
         self.members.iter().filter(|member| !member.is_draining() && !self.is_extra(member)).count()
     }
 
-    /// The number of members that are powered off.
-    pub fn count_off(&self) -> usize {
-        self.members.iter().filter(|member| member.is_off()).count()
-    }
-
     /// The number of members that dropscale did not create.
     pub fn count_guests(&self) -> usize {
         self.members.iter().filter(|member| member.role == Role::Guest).count()

@@ -76,7 +76,7 @@ impl Insight {
         group
             .notice(kind, what)
             .with_consequence(group.consequence())
-            .with_solution(group.full_solution())
+            .with_solution(group.solution())
     }
 
     fn describe_checks(&self, group: &FindingGroup<'_>, what: Advice) -> Notice {
@@ -103,6 +103,6 @@ impl FindingGroup<'_> {
     fn plain_notice(&self) -> Notice {
         self.notice(NoticeKind::Finding, self.what())
             .with_consequence(self.consequence())
-            .with_solution(self.full_solution())
+            .with_solution(self.solution())
     }
 }

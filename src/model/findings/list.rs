@@ -17,7 +17,7 @@ use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 
 /// The problems of a cluster, the worst first.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ProblemList {
+pub struct ProblemList {
     problems: Vec<Notice>,
     insight: Insight,
 }

@@ -19,7 +19,6 @@ const SUSPICIOUS_FAILURES: u32 = 3;
 
 /// A problem with a release, or with state that the base droplet has lost.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(missing_docs, reason = "`what` says what each variant means")]
 pub enum ReleaseFinding {
     Blocked(Blockage),
     BaseServesRejected { base: String, version: String, command: Option<ShellCommand> },

@@ -22,11 +22,7 @@ impl Finding {
 
 impl FindingGroup<'_> {
     /// Describes what to do, with all commands. Empty if there is nothing to do.
-    pub fn solution(&self) -> Advice {
-        self.full_solution().in_shell()
-    }
-
-    pub(super) fn full_solution(&self) -> Advice {
+    pub(super) fn solution(&self) -> Advice {
         let finding = self.first();
         let solution = self.short_solution();
         match (&finding.kind, &finding.command) {

@@ -8,10 +8,11 @@ use super::check::watched_findings;
 use super::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{
     Advice, ClusterSpec, Group, GroupId, Health, Membership, Observation, Pool, PoolStatus, Remedy,
-    Resources, Timing, elapsed, format_duration, plural, quote_reason, quote_untrusted, short_list,
+    Resources, Timing, elapsed, format_duration, quote_reason, quote_untrusted, short_list,
 };
 use crate::model::policy::Policy;
 use crate::util::advice;
+use crate::util::amount::plural;
 
 const CHECK_THE_POOL: &str = "check the pool in the control panel";
 

@@ -256,7 +256,6 @@ impl fmt::Display for Holder {
 /// The reason why a droplet may not be removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotRemovable {
     Unknown,
     Base,
@@ -303,7 +302,6 @@ impl ToAdvice for NotRemovable {
 /// The reason why a droplet is not changed as a person requested.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotChanged {
     Unknown,
     Guest { command: String },
@@ -341,7 +339,6 @@ impl ToAdvice for NotChanged {
 /// The reason why a release does not start or continue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`to_advice` says what each variant means")]
 pub enum NotReleased {
     Running,
     NotRunning,

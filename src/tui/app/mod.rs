@@ -36,7 +36,7 @@ use super::stopwatch::Stopwatch;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::Config;
-use crate::config::keymap::{KeyAction, PageName};
+use crate::config::keymap::KeyAction;
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::{DropletId, Nonce, elapsed};
@@ -167,11 +167,7 @@ pub struct App {
 impl App {
     /// Opens the overview, or the list of clusters.
     pub fn open(state: Arc<AppState>, options: Options, parse_command: CommandParser) -> Self {
-        let first_page = match options.first_page {
-            Some(word) => PageName::from_word(word),
-            None if options.shows_clusters => Some(PageName::Clusters),
-            None => None,
-        };
+        let first_page = options.first_page;
         let mut app = Self {
             shared: AppShared::new(Arc::clone(&state), options, parse_command),
             latest: state,

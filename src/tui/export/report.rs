@@ -161,7 +161,7 @@ fn add_gap(text: &mut String, from: Timestamp, to: Timestamp, zone: &TimeZone) {
 
 fn add_final_logs(text: &mut String, replay: &Playback, [start, end]: [Timestamp; 2]) {
     let seconds = start.as_second()..=end.as_second();
-    for logs in replay.last_words.iter().filter(|logs| seconds.contains(&logs.at)) {
+    for logs in replay.final_logs.iter().filter(|logs| seconds.contains(&logs.at)) {
         let _ = writeln!(text, "\n## Final logs of {}\n", escape(&logs.name));
         let _ = writeln!(text, "{}. They may contain secrets.\n", escape(&logs.summary()));
         // Unlike a fence, an indented block cannot be ended by its content.

@@ -60,7 +60,7 @@ pub struct RecordedPast {
 
 impl RecordedPast {
     pub(crate) fn final_logs(&self, id: DropletId) -> Option<&FinalLogs> {
-        self.replay.last_words.iter().rfind(|logs| logs.droplet == id.0)
+        self.replay.final_logs.iter().rfind(|logs| logs.droplet == id.0)
     }
 }
 

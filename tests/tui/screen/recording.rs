@@ -37,7 +37,7 @@ fn recorded_night(droplets: usize) -> (AppState, RecordedPast) {
     let log = (1..=12).map(|page| format!("GET /page/{page} 200")).chain(log.map(str::to_owned));
     let log =
         log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
-    recording.last_words.push(FinalLogs {
+    recording.final_logs.push(FinalLogs {
         base: None,
         at: now - 1325,
         droplet: lost.0,
@@ -381,7 +381,7 @@ fn an_incident_without_a_suspect_gets_no_panel_from_before_its_start() {
 fn the_panel_of_a_droplet_shows_no_moment_before_its_creation() {
     let (state, mut past) = recorded_night(3);
     past.live = Arc::default();
-    let kept_at = past.replay.last_words[0].at;
+    let kept_at = past.replay.final_logs[0].at;
     let incident = Arc::make_mut(&mut past.incidents).last_mut().unwrap();
     incident.worst_at = jiff::Timestamp::from_second(kept_at - 100).unwrap();
     let lanes = &mut Arc::make_mut(&mut past.replay).lanes;

@@ -150,7 +150,7 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Bac
     let traffic = require_enough_traffic(traffic)?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
     let (report, forecast_gap) =
-        Report::with_bottlenecks(input, &bottlenecks, &args.targets, subject.spec(), &policy);
+        Report::new(input, &bottlenecks, &args.targets, subject.spec(), &policy);
     Ok(Backtest { report, bottlenecks, forecast_gap })
 }
 
@@ -207,7 +207,7 @@ async fn replay_file(
     let input =
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
     let (report, forecast_gap) =
-        Report::with_bottlenecks(input, &bottlenecks, &args.targets, &cluster.spec, &policy);
+        Report::new(input, &bottlenecks, &args.targets, &cluster.spec, &policy);
     Ok(Backtest { report, bottlenecks, forecast_gap })
 }
 
@@ -265,7 +265,7 @@ fn read_file(file: &Path, options: &TraceOptions) -> Result<(Trace, TraceSource)
         |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
     let option = |name: &str, value: &str| format!("--{} {value}", name.replace('_', "-"));
     let input = File::open(file).map_err(|error| failure(error.to_string()))?;
-    trace::read_with_source(input, options).map_err(|error| failure(error.explain(option)))
+    trace::read(input, options).map_err(|error| failure(error.explain(option)))
 }
 
 /// Separates the last days from the requests before them that forecasts use.
@@ -389,13 +389,8 @@ fn chart_section(
     let mut text = format!("\n{title}   {legend}\n");
 
     let BacktestInput { traffic, droplets, .. } = input;
-    let columns = chart::columns_with(
-        traffic,
-        droplets.capacity,
-        bottlenecks,
-        &row.outcome.serving,
-        chart::WIDTH,
-    );
+    let columns =
+        chart::columns(traffic, droplets.capacity, bottlenecks, &row.outcome.serving, chart::WIDTH);
     text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
 
     let at_maximum = row.outcome.overloaded_at_maximum;

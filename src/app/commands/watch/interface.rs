@@ -122,12 +122,8 @@ fn watch_account(
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup, None);
     repeat_warnings(&sources.handle, &account.config, global, environment);
-    let (_sender, options) = watch::channel(Options {
-        cluster,
-        first_page: first_page.map(PageName::word),
-        command_flags,
-        ..options
-    });
+    let (_sender, options) =
+        watch::channel(Options { cluster, first_page, command_flags, ..options });
     show(runtime, sources, options, appearance, None)
 }
 
@@ -163,8 +159,7 @@ fn show_clusters(
     let command_flags = ClusterFlags::with_cluster(global, None).flags;
     let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
-        shows_clusters,
-        first_page: first_page.map(PageName::word),
+        first_page: first_page.or(shows_clusters.then_some(PageName::Clusters)),
         command_flags,
         ..options
     });

@@ -39,7 +39,7 @@ impl CacheOwner {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct CachedMetrics {
-    /// `None` if there is nothing to check: the cache is empty, or the library's caller supplies it.
+    /// `None` if the cache is empty, so that there is nothing to check.
     pub owner: Option<CacheOwner>,
     /// The requests that the forecast needs, as far as they have been read.
     pub requests: Arc<Series>,

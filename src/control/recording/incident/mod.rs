@@ -105,11 +105,6 @@ impl Incident {
         }
     }
 
-    /// Returns true if a finding of this moment only repeats one of the steps.
-    pub fn tells_of(&self, at: Timestamp, droplet: Option<DropletId>) -> bool {
-        self.retold.has_change(at.as_second(), droplet.map(|id| id.0))
-    }
-
     /// Returns true if an event only repeats one of the steps.
     pub(crate) fn retells(&self, event: &Event) -> bool {
         self.retold.contains(event)

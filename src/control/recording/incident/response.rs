@@ -199,7 +199,7 @@ fn may_have_scaled(facts: &RecordedFacts, operations: &Operations, [start, end]:
 
 /// Returns each droplet that stood out once, the most important first.
 fn suspects(facts: &RecordedFacts, group: &Group) -> Vec<u64> {
-    let final_logs = &facts.playback.last_words;
+    let final_logs = &facts.playback.final_logs;
     let first = final_logs.partition_point(|logs| logs.at < group.first.start);
     let with_final_logs = final_logs[first..]
         .iter()

@@ -16,9 +16,6 @@ pub struct Retold {
     /// The starts of problems and the deletions of suspects, each with its droplet.
     bad_news: BTreeSet<(i64, Option<u64>)>,
     good_news: BTreeSet<(i64, Option<u64>)>,
-    /// The deletions of suspects, and each start and end of a symptom. The released
-    /// `Incident::tells_of` answers from these, because it does not know what a finding says.
-    changes: BTreeSet<(i64, Option<u64>)>,
     tolerance_s: i64,
 }
 
@@ -29,7 +26,6 @@ impl Retold {
         let mut retold = Self {
             bad_news: response.deletions().collect(),
             good_news: BTreeSet::new(),
-            changes: response.deletions().collect(),
             tolerance_s: (facts.step_s / 8).max(1),
         };
         for episode in &group.episodes {
@@ -45,9 +41,6 @@ impl Retold {
 
     /// The refresh that records a symptom also reports it.
     fn add_symptom(&mut self, facts: &RecordedFacts, episode: &Episode) {
-        self.changes.insert((episode.start, episode.droplet));
-        self.changes.insert((episode.end, episode.droplet));
-
         self.bad_news.insert((episode.start, episode.droplet));
         if let Some(at) = recovered_at(facts, episode) {
             self.good_news.insert((at, episode.droplet));
@@ -93,10 +86,6 @@ impl Retold {
         let news = if event.level() == Level::Done { &self.good_news } else { &self.bad_news };
         let id = event.kind.droplet().map(|id| id.0);
         is_finding && self.is_near(news, event.at.as_second(), id)
-    }
-
-    pub fn has_change(&self, at: i64, id: Option<u64>) -> bool {
-        self.is_near(&self.changes, at, id)
     }
 
     fn is_near(&self, news: &BTreeSet<(i64, Option<u64>)>, at: i64, id: Option<u64>) -> bool {

@@ -74,11 +74,6 @@ impl AppState {
     pub fn refusal(&self) -> Option<Refusal> {
         Refusal::from_flags(self.read_only, self.dry_run)
     }
-
-    /// Returns the reason why plans are not shown, if there is one. A dry run shows them.
-    pub fn plan_refusal(&self) -> Option<Refusal> {
-        self.refusal().filter(|refusal| *refusal != Refusal::DryRun)
-    }
 }
 
 /// Everything that a screen shows about one cluster.

@@ -43,11 +43,6 @@ impl Client {
         self.check_scopes(requests.into_iter().chain([load])).await.missing
     }
 
-    /// Returns the scopes for scaling and for `init` that the token lacks.
-    pub async fn missing_write_scopes(&self) -> Vec<&'static str> {
-        self.check_write_scopes().await.missing
-    }
-
     pub(crate) async fn check_write_scopes(&self) -> ScopeCheck {
         let new_droplet =
             json!({"name": "scope-check", "region": "nyc3", "size": "none", "image": 1});

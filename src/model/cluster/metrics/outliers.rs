@@ -140,11 +140,6 @@ impl Outliers {
             None => 4,
         }
     }
-
-    /// Returns true if no droplet stands out.
-    pub fn is_empty(&self) -> bool {
-        self.oddities.is_empty()
-    }
 }
 
 /// What is usual for a metric.

@@ -149,11 +149,6 @@ pub(crate) fn renewing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:renewing:{prefix}:{number}:{}", at.as_second())
 }
 
-/// The tag of a running release that earlier versions of dropscale continue, too.
-pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
-    format!("dropscale:releasing:{prefix}:{number}:{}", at.as_second())
-}
-
 /// Parses the tag of a running release, in any of its forms.
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
     if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value {
@@ -239,7 +234,7 @@ mod tests {
             assert_eq!(Release::parse("web", &format!("{tag}:more")), None);
         }
         let at = Timestamp::from_second(1_763_935_200).unwrap();
-        let releasing = releasing_tag("web", 7, at);
+        let releasing = format!("dropscale:releasing:web:7:{}", at.as_second());
         assert_eq!(parse_releasing("web", &releasing), Some((7, at)));
         assert!(!is_unknown_tag(&releasing));
         assert_eq!(parse_replaces(&replaces_tag(DropletId(9), at)), Some((DropletId(9), at)));

@@ -29,7 +29,6 @@ pub enum Verdict {
 /// The reason why the responses of a version cannot be judged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum Unchecked {
     #[error("the load balancer does not see HTTP responses")]
     NoHttp,

@@ -151,15 +151,10 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns the command that makes its health check on a droplet. The check arrives on the
-    /// private address and without a domain. The request is that of `assets/survey`, so that
-    /// both get the same answer.
-    pub fn health_check_command(&self, droplet: &Droplet) -> ShellCommand {
-        self.health_check_command_among(droplet, std::iter::empty())
-    }
-
-    /// Like [`Self::health_check_command`], for a droplet whose name one of those may have too.
-    pub(crate) fn health_check_command_among<'a>(
+    /// Returns the command that makes its health check on a droplet, whose name one of the others
+    /// may have too. The check arrives on the private address and without a domain. The request is
+    /// that of `assets/survey`, so that both get the same answer.
+    pub(crate) fn health_check_command<'a>(
         &self,
         droplet: &Droplet,
         droplets: impl Iterator<Item = &'a Droplet>,

@@ -26,6 +26,11 @@ fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
 }
 
+/// The tag of a running release, as earlier versions wrote it.
+fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
+    format!("dropscale:releasing:{prefix}:{number}:{}", at.as_second())
+}
+
 #[test]
 fn only_tags_that_this_version_cannot_read_are_unknown() {
     let backoff = Backoff { until: at(5), failures: 1, class: FailureClass::Api };

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use crate::model::cluster::{Busy, Metric, Scope, format_duration};
-use crate::model::policy::rule::forecast::BEFORE_REMOVAL;
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::{Forecast, Need, Rule, ScalingAction, Surge};
 use crate::util::amount::plural;
@@ -105,15 +104,6 @@ impl fmt::Display for Forecast {
 }
 
 impl Forecast {
-    /// Explains why droplets are removed.
-    pub fn explain_removal(&self) -> String {
-        let later = plural(self.later.unwrap_or(self.droplets), "droplet");
-        format!(
-            "the load usually needs at most {later} in the next {}",
-            format_duration(BEFORE_REMOVAL)
-        )
-    }
-
     pub(super) fn explain_growth(&self) -> Option<String> {
         let verb = if self.is_usual { "usually rises" } else { "is unusual and may rise" };
         let percent = self.growth * 100.0;

@@ -50,7 +50,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let restored = distinct.map(|event| (time(event.at), event.restore()));
     events.extend(assign_ids(RECORDED, restored));
     let final_logs =
-        replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
+        replay.final_logs.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
     events.extend(assign_ids(FINAL_LOGS, final_logs));
 
     events.sort_by_key(|event| Reverse(event.at.as_second()));

@@ -212,7 +212,7 @@ impl<'a> Comparison<'a> {
         }
         let replay = &self.context.recorded?.replay;
         let (logs, lane) = replay
-            .last_words
+            .final_logs
             .iter()
             .filter_map(|logs| Some((logs, replay.lane(DropletId(logs.droplet))?)))
             .rfind(|(_, lane)| self.is_of_new_version(lane))?;

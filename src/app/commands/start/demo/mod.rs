@@ -83,7 +83,7 @@ pub fn run(
     let detected = interface::detect(global, None, environment, console)?;
     let mut options = Options {
         range,
-        first_page: (args.scenario == NIGHT_SCENARIO).then_some(PageName::Events.word()),
+        first_page: (args.scenario == NIGHT_SCENARIO).then_some(PageName::Events),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world.clone())),

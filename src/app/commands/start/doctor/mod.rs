@@ -29,7 +29,7 @@ use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
     Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
     check_capacity, check_certificates, check_connections, check_health_port,
-    check_unneeded_snapshots, diagnose_with,
+    check_unneeded_snapshots, diagnose,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -366,20 +366,13 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     checks.begin("setup");
     let program = read_program_facts(session, scopes.missing, &mut unchecked).await;
     let Evaluation { observation, findings, .. } = evaluation;
-    let (facts, gaps) = Facts::read_with_gaps(
-        client,
-        &cluster.spec,
-        &cluster.policy,
-        observation,
-        findings,
-        program,
-    )
-    .await;
+    let (facts, gaps) =
+        Facts::read(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
     unchecked.extend(gaps);
     let key_need = read_key_need(session, &facts).await;
 
     let mut found = check_configuration(session);
-    found.extend(diagnose_with(&facts, &key_need, &evaluation.problems));
+    found.extend(diagnose(&facts, &key_need, &evaluation.problems));
     let harm = evaluation.assessment.harm;
     found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));

@@ -148,7 +148,7 @@ impl SetupPlan {
 
     fn health_warning(&self, balancer: &LoadBalancer) -> Advice {
         let base = &self.proposal.base;
-        let command = balancer.health_check_command_among(base, self.proposal.others.iter());
+        let command = balancer.health_check_command(base, self.proposal.others.iter());
         advise!(
             "{} is not reported as healthy. It gets requests only if {} shows a 2xx status. {}",
             base.name,

@@ -367,7 +367,7 @@ fn merge(
         }
     }
     entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
-    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
+    entries.extend(recording.final_logs.into_iter().map(HistoryEntry::FinalLogs));
 
     entries.sort_by_key(HistoryEntry::at);
     entries

@@ -66,7 +66,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{Decision, Policy, ScalingAction};
 
-/// What is known about the past besides the [`Observation`], which is released and cannot grow.
+/// What is known about the past from earlier refreshes, while an [`Observation`] is one refresh.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Past<'a> {
     pub droplets: &'a BTreeMap<DropletId, BTreeMap<Metric, Series>>,
