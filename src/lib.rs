@@ -33,8 +33,6 @@
 //! The example above and the paths of the eight modules that this page names stay, but their items
 //! can change in any version, and everything else in the library is internal.
 
-#![allow(private_interfaces)]
-
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
 

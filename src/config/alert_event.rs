@@ -53,7 +53,7 @@ impl AlertEvent {
     }
 
     /// Returns true if the event is a lasting condition, whose end is reported as `recovered`.
-    pub fn is_lasting(self) -> bool {
+    pub(crate) fn is_lasting(self) -> bool {
         !matches!(self, Self::ReleaseAccepted | Self::ReleaseRejected)
     }
 

@@ -70,7 +70,7 @@ impl Column {
     }
 
     /// Returns the column with this name in the configuration.
-    pub fn from_key(key: &str) -> Option<Self> {
+    pub(crate) fn from_key(key: &str) -> Option<Self> {
         Self::all().into_iter().chain([Self::Name]).find(|column| column.key() == key)
     }
 

@@ -91,7 +91,7 @@ impl Environment {
 
     /// Returns the value of a variable without blanks and quotes around it. Empty variables count
     /// as missing.
-    pub fn variable(&self, name: &str) -> Option<&str> {
+    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
         self.variables
             .get(name)
             .map(|value| unquote(value.trim()).trim())
@@ -103,12 +103,12 @@ impl Environment {
         self.variables.contains_key(name) && self.variable(name).is_none()
     }
 
-    pub fn home(&self) -> Option<&Path> {
+    pub(crate) fn home(&self) -> Option<&Path> {
         self.home.as_deref()
     }
 
     /// Returns the path that a file in `folder` refers to. `~` stands for the home folder.
-    pub fn resolve(&self, path: &str, folder: &Path) -> PathBuf {
+    pub(crate) fn resolve(&self, path: &str, folder: &Path) -> PathBuf {
         match (path.strip_prefix("~/"), &self.home) {
             (Some(rest), Some(home)) => home.join(rest),
             _ => folder.join(path),

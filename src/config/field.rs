@@ -18,7 +18,7 @@ pub struct Section {
     /// cluster's table.
     pub name: &'static str,
     /// Whether each cluster has such a table.
-    pub in_cluster: bool,
+    pub(crate) in_cluster: bool,
     /// Explains the table.
     pub doc: &'static str,
 }

@@ -162,7 +162,7 @@ fn read_columns(input: &mut Input<'_>) -> Option<Vec<Column>> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
     pub days: usize,
-    pub megabytes: usize,
+    pub(crate) megabytes: usize,
 }
 
 fn read_retention(input: &mut Input<'_>) -> Retention {

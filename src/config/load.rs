@@ -44,28 +44,28 @@ pub struct Config {
     /// The name of a theme, or the path of a theme file.
     pub theme: String,
     /// The number of colours that the terminal supports, as the setting `colors` writes it.
-    pub colors: String,
+    pub(crate) colors: String,
     /// Whether the terminal interface reacts to the mouse.
-    pub mouse: bool,
+    pub(crate) mouse: bool,
     /// Whether the terminal interface reads live metrics from the start.
     pub live: bool,
     /// The characters of live charts, as the setting `charts` writes them.
-    pub charts: String,
+    pub(crate) charts: String,
     /// How droplets are reached.
     pub ssh: Ssh,
     /// Whether operations are recorded for `dropscale history`.
     pub journal: bool,
     /// Who is notified of problems.
-    pub notify: Vec<Notify>,
+    pub(crate) notify: Vec<Notify>,
     /// The columns of the droplet table, if they are configured.
     pub columns: Option<Vec<Column>>,
     /// How much is kept of the recordings.
-    pub retention: Retention,
+    pub(crate) retention: Retention,
     pub file: Option<PathBuf>,
     /// Valid settings that are probably mistakes.
     pub warnings: Vec<String>,
     /// The subset of `warnings` that does not make `doctor` fail.
-    pub notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
     /// The settings that do not belong to a cluster, with their origins.
     pub settings: Vec<Setting>,
 }

@@ -18,7 +18,7 @@ pub struct SecretUrl(Url);
 
 impl SecretUrl {
     /// Returns the complete URL, only to send a request to it.
-    pub fn expose(&self) -> &Url {
+    pub(crate) fn expose(&self) -> &Url {
         &self.0
     }
 
@@ -73,7 +73,7 @@ impl fmt::Display for Receiver {
 /// A receiver and the events that it is notified of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notify {
-    pub receiver: Receiver,
+    pub(crate) receiver: Receiver,
     pub events: Vec<AlertEvent>,
 }
 

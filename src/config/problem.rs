@@ -60,7 +60,7 @@ pub struct ConfigError {
 
 impl ConfigError {
     /// Returns a problem that has no place in the file.
-    pub fn general(text: impl Into<Advice>) -> Self {
+    pub(crate) fn general(text: impl Into<Advice>) -> Self {
         Self { origin: None, text: text.into() }
     }
 }

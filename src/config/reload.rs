@@ -24,7 +24,7 @@ impl ReloadedSettings {
     }
 
     /// Returns `spec.clone` with the hooks that apply now.
-    pub fn clone_spec(&self, spec: &ClusterSpec) -> CloneSpec {
+    pub(crate) fn clone_spec(&self, spec: &ClusterSpec) -> CloneSpec {
         match self.lock().get(&spec.name) {
             Some(new) => reload_clone_spec(&spec.clone, &new.spec.clone),
             None => spec.clone.clone(),
@@ -46,7 +46,7 @@ impl ReloadedSettings {
 
 impl ClusterConfig {
     /// Returns true if `new` changes more than [`ReloadedSettings`] can give to a running task.
-    pub fn needs_restart_for(&self, new: &Self) -> bool {
+    pub(crate) fn needs_restart_for(&self, new: &Self) -> bool {
         let old_clone = &self.spec.clone;
         let new_clone = &new.spec.clone;
         let clone = reload_clone_spec(old_clone, new_clone);

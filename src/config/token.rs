@@ -23,7 +23,7 @@ pub struct Token {
     /// Where the token came from, in words for the user.
     pub origin: String,
     /// The doctl context that the token belongs to, if any.
-    pub context: Option<String>,
+    pub(crate) context: Option<String>,
     /// Problems, such as a file that other users can read, or another token that is not used.
     pub warnings: Vec<String>,
 }

@@ -83,12 +83,12 @@ impl When {
         Ok(Self { note: words.other_meaning(text, purpose), form: Form::Words(words) })
     }
 
-    pub fn duration(&self) -> Option<Duration> {
+    pub(crate) fn duration(&self) -> Option<Duration> {
         if let Form::After(duration) = self.form { Some(duration) } else { None }
     }
 
     /// Returns the timestamp. A recurring time, such as `Friday 6pm`, means its next occurrence.
-    pub fn resolve(&self, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
+    pub(crate) fn resolve(&self, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         match &self.form {
             Form::After(duration) => now.checked_add(*duration).ok(),
             Form::At(time) => zone.to_timestamp(*time).ok(),
@@ -99,7 +99,11 @@ impl When {
     }
 
     /// Returns the past time that is meant. Fails if it does not exist or is in the future.
-    pub fn resolve_past(&self, now: Timestamp, zone: &TimeZone) -> Result<Timestamp, &'static str> {
+    pub(crate) fn resolve_past(
+        &self,
+        now: Timestamp,
+        zone: &TimeZone,
+    ) -> Result<Timestamp, &'static str> {
         let start = match &self.form {
             Form::After(duration) => Some(now.checked_sub(*duration).unwrap_or_default()),
             Form::At(_) | Form::Exact(_) => self.resolve(now, zone),

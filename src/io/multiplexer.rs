@@ -15,9 +15,9 @@ const TMUX_FORMAT: &str = "#{client_utf8}|#{client_termname}|#{client_termfeatur
 /// What tmux or screen passes on to the terminal that it runs in. The default means unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OuterTerminal {
-    pub passes_utf8: Option<bool>,
+    pub(crate) passes_utf8: Option<bool>,
     /// The `TERM` outside of tmux, unless tmux has found 256 colours whatever that name says.
-    pub limiting_term: Option<String>,
+    pub(crate) limiting_term: Option<String>,
 }
 
 impl OuterTerminal {
@@ -54,7 +54,7 @@ impl OuterTerminal {
     }
 
     /// Returns true if characters beyond ASCII are legible.
-    pub fn shows_utf8(&self, variable: impl Fn(&str) -> Option<String>) -> bool {
+    pub(crate) fn shows_utf8(&self, variable: impl Fn(&str) -> Option<String>) -> bool {
         if !is_utf8(&variable) {
             return false;
         }
@@ -65,7 +65,7 @@ impl OuterTerminal {
 }
 
 /// Returns true inside tmux or screen. After `ssh` or `sudo`, only `TERM` still shows that.
-pub fn is_multiplexed(variable: impl Fn(&str) -> Option<String>) -> bool {
+pub(crate) fn is_multiplexed(variable: impl Fn(&str) -> Option<String>) -> bool {
     let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
     let term = variable("TERM").unwrap_or_default();
     is_set("TMUX") || is_set("STY") || term.starts_with("tmux") || term.starts_with("screen")

@@ -22,16 +22,16 @@ pub struct Balancer {
     /// The tag that selects its droplets; without it they are added by id.
     pub tag: Option<String>,
     /// Whether the load balancer only forwards TCP.
-    pub is_network: bool,
+    pub(crate) is_network: bool,
     /// The port on which droplets get requests.
-    pub port: u16,
+    pub(crate) port: u16,
     pub health_port: u16,
-    pub health_path: String,
+    pub(crate) health_path: String,
     /// When the load balancer gets its address, in milliseconds since 1970.
-    pub active_at_ms: i64,
+    pub(crate) active_at_ms: i64,
     pub members: BTreeMap<u64, Member>,
     /// Until when the load balancer rejects changes, in milliseconds since 1970.
-    pub busy_until_ms: i64,
+    pub(crate) busy_until_ms: i64,
     pub traffic: Traffic,
 }
 
@@ -79,14 +79,14 @@ impl Balancer {
     }
 
     /// Replaces the members. Those that stay keep their health.
-    pub fn set_members(&mut self, ids: impl IntoIterator<Item = u64>) {
+    pub(crate) fn set_members(&mut self, ids: impl IntoIterator<Item = u64>) {
         let old = std::mem::take(&mut self.members);
         self.members =
             ids.into_iter().map(|id| (id, old.get(&id).copied().unwrap_or_default())).collect();
     }
 
     /// Checks the health of each member.
-    pub fn check_health(
+    pub(crate) fn check_health(
         &mut self,
         now_ms: i64,
         healthy_after_ms: i64,

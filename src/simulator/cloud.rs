@@ -50,7 +50,6 @@ impl SimulatedCloud {
     }
 
     /// Replaces the user's programs, which cannot run in virtual time.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_hooks(self, hooks: Arc<dyn Hooks>) -> Self {
         Self { hooks, ..self }

@@ -79,8 +79,8 @@ pub struct Blueprint {
     pub image: u64,
     pub tags: BTreeSet<String>,
     pub monitoring: bool,
-    pub is_private: bool,
-    pub has_ipv6: bool,
+    pub(crate) is_private: bool,
+    pub(crate) has_ipv6: bool,
 }
 
 impl Droplet {
@@ -122,12 +122,12 @@ impl Droplet {
     }
 
     /// Returns true while it is being created and cannot be changed.
-    pub fn is_locked(&self) -> bool {
+    pub(crate) fn is_locked(&self) -> bool {
         matches!(self.state, State::New { .. })
     }
 
     /// Returns the API's `features`.
-    pub fn features(&self) -> &'static [&'static str] {
+    pub(crate) fn features(&self) -> &'static [&'static str] {
         if self.monitoring { &["monitoring", "private_networking"] } else { &[] }
     }
 
@@ -186,18 +186,18 @@ impl Droplet {
         access.failing_share = 1.0;
     }
 
-    pub fn change_tags(&mut self, now_ms: i64, change: impl FnOnce(&mut BTreeSet<String>)) {
+    pub(crate) fn change_tags(&mut self, now_ms: i64, change: impl FnOnce(&mut BTreeSet<String>)) {
         change(&mut self.tags);
         self.tag_history.push_back((now_ms, self.tags.clone()));
     }
 
     /// Returns its tags at a time, if they are still known.
-    pub fn tags_at(&self, at_ms: i64) -> Option<&BTreeSet<String>> {
+    pub(crate) fn tags_at(&self, at_ms: i64) -> Option<&BTreeSet<String>> {
         self.tag_history.iter().rev().find(|(since, _)| *since <= at_ms).map(|(_, tags)| tags)
     }
 
     /// Forgets which tags it had before a time.
-    pub fn forget_tags(&mut self, before_ms: i64) {
+    pub(crate) fn forget_tags(&mut self, before_ms: i64) {
         while self.tag_history.get(1).is_some_and(|(since, _)| *since <= before_ms) {
             self.tag_history.pop_front();
         }

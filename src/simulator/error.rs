@@ -11,7 +11,7 @@ pub struct ApiError {
     pub id: &'static str,
     /// The `message` in the body.
     pub message: String,
-    pub retry_after_s: Option<u64>,
+    pub(crate) retry_after_s: Option<u64>,
     /// The kind of error that the real client reports for this response.
     kind: CloudErrorKind,
 }
@@ -76,7 +76,7 @@ impl ApiError {
     }
 
     /// The account has as many droplets as it may have.
-    pub fn droplet_limit() -> Self {
+    pub(crate) fn droplet_limit() -> Self {
         let message = "creating this/these droplet(s) will exceed your droplet limit";
         Self { kind: CloudErrorKind::AccountLimit, ..Self::unprocessable(message) }
     }
@@ -94,12 +94,12 @@ impl ApiError {
     }
 
     /// The account creates as many droplets as it may at the same time.
-    pub fn too_many_new_droplets() -> Self {
+    pub(crate) fn too_many_new_droplets() -> Self {
         Self::unprocessable("Only 10 Droplets can be created at the same time.")
     }
 
     /// A tag has invalid characters. This is the one error without an `id`.
-    pub fn invalid_tag(tag: &str) -> Self {
+    pub(crate) fn invalid_tag(tag: &str) -> Self {
         let message = format!("Error validating resource tag: {tag} contains invalid characters");
         Self { id: "", ..Self::new(400, message) }
     }

@@ -79,7 +79,7 @@ pub struct FaultConfig {
     kind: FaultKind,
     /// The probability that a matching request gets the fault, from 0 to 1.
     #[serde(default = "always")]
-    pub probability: f64,
+    pub(crate) probability: f64,
     /// When the fault starts, counted from the start of the scenario.
     #[serde(default, deserialize_with = "required::deserialize")]
     from: Duration,
@@ -106,7 +106,7 @@ fn unavailable() -> u16 {
 
 impl FaultConfig {
     /// Returns true if the fault can affect this call.
-    pub fn affects(&self, call: &Call, since_start: Duration) -> bool {
+    pub(crate) fn affects(&self, call: &Call, since_start: Duration) -> bool {
         since_start >= self.from
             && self.until.is_none_or(|until| since_start < until)
             && (self.methods.is_empty() || self.methods.iter().any(|method| method == call.method))

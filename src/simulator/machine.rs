@@ -31,27 +31,27 @@ pub struct Snapshot {
     /// The 1-minute load average.
     pub load: f64,
     /// CPU seconds of all vCPUs since the last boot, for each of [`CPU_MODES`].
-    pub cpu_s: [f64; 8],
+    pub(crate) cpu_s: [f64; 8],
     /// Bytes of memory without any use.
-    pub memory_free: f64,
+    pub(crate) memory_free: f64,
     /// Bytes of memory that programs can get, including page cache.
-    pub memory_available: f64,
+    pub(crate) memory_available: f64,
     /// Bytes of page cache.
-    pub memory_cached: f64,
+    pub(crate) memory_cached: f64,
     /// Bytes of memory.
-    pub memory_total: f64,
+    pub(crate) memory_total: f64,
     /// Free bytes on the disk.
-    pub disk_free: f64,
+    pub(crate) disk_free: f64,
     /// Bytes of the disk.
-    pub disk_size: f64,
+    pub(crate) disk_size: f64,
     /// Megabits per second to the internet.
-    pub public_out: f64,
+    pub(crate) public_out: f64,
     /// Megabits per second from the internet.
-    pub public_in: f64,
+    pub(crate) public_in: f64,
     /// Megabits per second into the VPC.
-    pub private_out: f64,
+    pub(crate) private_out: f64,
     /// Megabits per second from the VPC.
-    pub private_in: f64,
+    pub(crate) private_in: f64,
     pub(super) access: Access,
 }
 
@@ -62,7 +62,7 @@ pub const CPU_MODES: [&str; 8] =
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Response {
     /// Successful responses per second.
-    pub per_second: f64,
+    pub(crate) per_second: f64,
     /// The 95th percentile of the response time.
     pub p95_s: f64,
 }
@@ -286,18 +286,16 @@ impl Machine {
 
     /// Returns the share of its CPU that the droplet needs while the database works. Above 1,
     /// requests fail.
-    #[doc(hidden)]
     pub fn demand(&self) -> f64 {
         self.demanded_vcpus / self.vcpus
     }
 
     /// Returns true if overload makes the droplet drop requests or fail its health check.
-    #[doc(hidden)]
     pub fn is_overloaded(&self) -> bool {
         self.application.is_overloaded()
     }
 
-    pub fn response(&self) -> Response {
+    pub(crate) fn response(&self) -> Response {
         self.response
     }
 }

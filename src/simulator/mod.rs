@@ -38,24 +38,23 @@ mod trouble;
 mod workload;
 mod world;
 
-pub use balancer::{Balancer, Member, Traffic};
+pub(crate) use balancer::Balancer;
+pub use balancer::{Member, Traffic};
 pub use clock::TokioClock;
 pub use cloud::SimulatedCloud;
 pub use droplet::{Droplet, State};
 pub use error::ApiError;
-pub use fault::{ApiFault, Call, FaultConfig};
-#[doc(hidden)]
-pub use first_minute::{FirstMinute, ServerLog, SshServers};
-#[doc(hidden)]
+pub(crate) use fault::FaultConfig;
+pub use fault::{ApiFault, Call};
+pub use first_minute::{FirstMinute, SshServers};
 pub use request_kind::RequestKind;
 pub use scenario::Scenario;
-pub use scenario_file::ScenarioError;
+pub(crate) use scenario_file::ScenarioError;
 pub use shared::SharedWorld;
 pub use size::Size;
 pub use telemetry::LabelledSamples;
-#[doc(hidden)]
-pub use world::LastingFault;
-pub use world::{Action, Flaw, Image, World};
+pub(crate) use world::Action;
+pub use world::{Flaw, Image, LastingFault, World};
 
 /// The UUID of the account's team.
 const TEAM_ID: &str = "5df3e3004a17e242b7c20ca6c9fc25b701a47ece";

@@ -17,13 +17,13 @@ pub struct Trace {
     pub file: PathBuf,
     /// How many times faster than recorded the trace is replayed.
     #[serde(default = "one")]
-    pub speed: f64,
+    pub(crate) speed: f64,
     /// The factor by which each recorded rate is multiplied.
     #[serde(default = "one")]
-    pub scale: f64,
+    pub(crate) scale: f64,
     /// How to read the file, if that is ambiguous.
     #[serde(default)]
-    pub format: TraceOptions,
+    pub(crate) format: TraceOptions,
 }
 
 fn one() -> f64 {

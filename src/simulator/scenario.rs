@@ -162,11 +162,11 @@ impl Default for ClusterConfig {
 pub struct SnapshotConfig {
     /// The age of the snapshot. By default, it is a little newer than the base droplet.
     #[serde(deserialize_with = "optional::deserialize")]
-    pub age: Option<Duration>,
+    pub(crate) age: Option<Duration>,
     /// The only region where the snapshot is available; the cluster's if missing.
     pub region: Option<String>,
     /// The smallest disk that the snapshot fits on, in GiB.
-    pub min_disk: Option<u64>,
+    pub(crate) min_disk: Option<u64>,
     /// How long a new snapshot takes. DigitalOcean needs 1 to 3 minutes per GB of used disk space.
     #[serde(deserialize_with = "required::deserialize")]
     pub time: Duration,
@@ -184,10 +184,10 @@ impl Default for SnapshotConfig {
 pub struct VersionConfig {
     pub name: String,
     #[serde(default)]
-    pub flaw: Flaw,
+    pub(crate) flaw: Flaw,
     /// Whether the snapshot was taken from another droplet than the base, as Packer does.
     #[serde(default)]
-    pub built_elsewhere: bool,
+    pub(crate) built_elsewhere: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -251,7 +251,7 @@ pub struct FirewallConfig {
     /// The tag of the protected droplets. Without a tag, the firewall lists the base droplet.
     pub tag: Option<String>,
     /// A tag whose droplets may connect.
-    pub source_tag: Option<String>,
+    pub(crate) source_tag: Option<String>,
 }
 
 /// Boot and shutdown of droplets.
@@ -272,7 +272,7 @@ pub struct BootConfig {
     /// The share of droplets that never become active.
     pub stuck: f64,
     /// The share of droplets that disappear instead of becoming active.
-    pub vanish: f64,
+    pub(crate) vanish: f64,
     /// The share of droplets that fail all requests.
     pub sick: f64,
     /// The share of shutdowns and reboots that are accepted and have no effect.
@@ -305,10 +305,10 @@ pub struct MetricsConfig {
     pub lag: Duration,
     /// The time constant of the load average.
     #[serde(deserialize_with = "required::deserialize")]
-    pub load_smoothing: Duration,
+    pub(crate) load_smoothing: Duration,
     /// How long all samples are kept. After that, every tenth is kept as long as `past`.
     #[serde(deserialize_with = "required::deserialize")]
-    pub retention: Duration,
+    pub(crate) retention: Duration,
     /// How much history the metrics have before the account started.
     #[serde(deserialize_with = "required::deserialize")]
     pub past: Duration,
@@ -337,11 +337,11 @@ pub struct ConsistencyConfig {
     #[serde(deserialize_with = "required::deserialize")]
     pub lag: Duration,
     /// The share by which `lag` is shortened at random, from 0 to 1.
-    pub lag_jitter: f64,
+    pub(crate) lag_jitter: f64,
     /// The share of reads that are late.
-    pub late_share: f64,
+    pub(crate) late_share: f64,
     /// The reads that can be late.
-    pub late_reads: LateReads,
+    pub(crate) late_reads: LateReads,
     /// How old the data in a list by tag is.
     #[serde(deserialize_with = "required::deserialize")]
     pub list_lag: Duration,
@@ -398,7 +398,7 @@ pub struct OthersConfig {
     /// Droplets with another tag.
     pub droplets: u32,
     /// Droplets of an Autoscale Pool.
-    pub pool_droplets: u32,
+    pub(crate) pool_droplets: u32,
     /// Snapshots that are listed before the cluster's.
     pub snapshots: u32,
     /// Load balancers that are listed before the cluster's.
@@ -420,11 +420,11 @@ pub struct DropletsConfig {
     /// The busy share of each droplet's CPU, from 0 to 1.
     pub cpu: f64,
     /// The used share of the last droplet's disk, from 0 to 1.
-    pub disk: f64,
+    pub(crate) disk: f64,
     /// Whether the droplets have the metrics agent.
-    pub agent: bool,
+    pub(crate) agent: bool,
     /// Whether the droplets are powered off.
-    pub off: bool,
+    pub(crate) off: bool,
 }
 
 impl Default for DropletsConfig {

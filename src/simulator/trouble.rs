@@ -335,7 +335,7 @@ pub fn database_at(now_s: f64, troubles: &[Trouble]) -> Database {
 
 impl Trouble {
     /// The stalled database that a key of the demo turns on and off.
-    pub const STALLED_DATABASE: Self = Self {
+    pub(crate) const STALLED_DATABASE: Self = Self {
         kind: TroubleKind::Database { failing: 0.4, work: 0.2, delay: Duration::from_secs(2) },
         droplet: None,
         snapshot: None,

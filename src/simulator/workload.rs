@@ -16,7 +16,7 @@ pub struct WorkloadConfig {
     pub base: f64,
     /// A wave around the base.
     #[serde(default)]
-    pub wave: Option<Wave>,
+    pub(crate) wave: Option<Wave>,
     /// How much lower the traffic is at night, from 0 to 1. The scenario starts in the middle of
     /// the day.
     #[serde(default)]
@@ -25,7 +25,7 @@ pub struct WorkloadConfig {
     #[serde(default)]
     pub ramps: Vec<Ramp>,
     #[serde(default)]
-    pub bursts: Option<Bursts>,
+    pub(crate) bursts: Option<Bursts>,
     /// Random variation from second to second, relative to the rate.
     #[serde(default)]
     pub noise: f64,
@@ -45,13 +45,13 @@ pub struct Wave {
     #[serde(deserialize_with = "required::deserialize")]
     pub period: Duration,
     /// The height relative to the base, from 0 to 1.
-    pub amplitude: f64,
+    pub(crate) amplitude: f64,
     /// Where in its period the wave starts, from 0 to 1. At 0, it is rising through the base rate.
     #[serde(default)]
     pub phase: f64,
     /// How much lower single peaks can be, from 0 to 1.
     #[serde(default)]
-    pub variation: f64,
+    pub(crate) variation: f64,
 }
 
 /// A permanent rise or fall.

@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 
 use crate::model::cluster::{Bill, Cost, Size, format_duration};
 use crate::util::amount::dollars;
-pub use crate::util::text::{fit, fit_name};
+pub(crate) use crate::util::text::{fit, fit_name};
 
 /// Shown instead of an unknown value, which is never 0.
 pub const UNKNOWN: &str = "—";

@@ -10,11 +10,11 @@ use crate::model::cluster::DropletId;
 
 /// The live samples of the selected cluster.
 pub struct Live {
-    pub timeline: Timeline,
+    pub(crate) timeline: Timeline,
     /// What is odd in the shown second.
-    pub anomalies: Vec<(DropletId, Anomaly)>,
+    pub(crate) anomalies: Vec<(DropletId, Anomaly)>,
     /// The scale of charts. A character has two dots side by side.
-    pub seconds_per_dot: i64,
+    pub(crate) seconds_per_dot: i64,
     waiting: VecDeque<LiveBatch>,
     /// The seconds that have samples, if they are from the recording.
     recorded: Vec<i64>,
@@ -34,7 +34,11 @@ impl Default for Live {
 
 impl Live {
     /// Shows a second of recorded samples.
-    pub fn recorded(batches: &[LiveBatch], second: i64, cluster: &ClusterState) -> Option<Self> {
+    pub(crate) fn recorded(
+        batches: &[LiveBatch],
+        second: i64,
+        cluster: &ClusterState,
+    ) -> Option<Self> {
         let mut live = Self {
             recorded: batches.iter().map(|batch| batch.second).collect(),
             ..Self::default()
@@ -63,12 +67,12 @@ impl Live {
         self.waiting.push_back(batch);
     }
 
-    pub fn show_newest(&mut self, cluster: &ClusterState) {
+    pub(crate) fn show_newest(&mut self, cluster: &ClusterState) {
         self.move_by(i64::MAX, cluster);
     }
 
     /// Shows an earlier or a later second, also one that has arrived during the pause.
-    pub fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
+    pub(crate) fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
         let wanted = self.second_after(seconds);
         let mut due_count = self.waiting.partition_point(|batch| batch.second <= wanted);
         // A long pause leaves a gap between the timeline and the waiting batches. A move into that
@@ -102,7 +106,7 @@ impl Live {
     }
 
     /// Returns the time of the shown second, once there is one.
-    pub fn moment(&self) -> Option<Timestamp> {
+    pub(crate) fn moment(&self) -> Option<Timestamp> {
         if self.timeline.second <= 0 {
             return None;
         }
@@ -119,7 +123,7 @@ impl Live {
         self.recorded.last().copied().unwrap_or(self.timeline.newest())
     }
 
-    pub fn anomalies_of(&self, id: DropletId) -> impl Iterator<Item = &Anomaly> {
+    pub(crate) fn anomalies_of(&self, id: DropletId) -> impl Iterator<Item = &Anomaly> {
         self.anomalies.iter().filter(move |(other, _)| *other == id).map(|(_, anomaly)| anomaly)
     }
 }

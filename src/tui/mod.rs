@@ -23,12 +23,10 @@ mod demo;
 mod event_loop;
 mod export;
 mod feeds;
-#[doc(hidden)]
 pub mod fixtures;
 mod format;
 mod frame;
 mod headline;
-#[doc(hidden)]
 pub mod keyboard;
 mod live;
 mod options;
@@ -38,7 +36,6 @@ mod remedy;
 mod status;
 mod stopwatch;
 mod tab;
-#[doc(hidden)]
 pub mod task;
 #[expect(clippy::disallowed_methods, reason = "it waits for the real terminal")]
 mod terminal;
@@ -48,17 +45,16 @@ mod widgets;
 
 pub use app::App;
 pub(crate) use command::{CommandError, Request, limits_until};
-pub use demo::DemoVersions;
-pub use event_loop::TuiExit;
+pub(crate) use demo::DemoVersions;
+pub(crate) use event_loop::TuiExit;
 pub use event_loop::{TerminalSettings, show};
 pub use feeds::live_feed::LiveRequest;
 pub use feeds::log_feed::LogRequest;
-#[doc(hidden)]
 pub use feeds::replay_feed::RecordedPast;
 pub use options::Options;
 pub(crate) use tab::Tab;
-pub use terminal::TuiError;
-pub(crate) use terminal::has_shell;
+pub(crate) use terminal::{TuiError, has_shell};
+pub(crate) use theme::ThemeError;
 pub(crate) use theme::appearance::{Appearance, ThemeChoice};
-pub use theme::{Colors, Theme, ThemeError};
-pub use view::Context;
+pub use theme::{Colors, Theme};
+pub(crate) use view::Context;

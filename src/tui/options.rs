@@ -70,7 +70,6 @@ impl Options {
     }
 
     /// Like [`Self::detect`], with what tmux or screen passes on.
-    #[doc(hidden)]
     pub fn detect_behind(
         outer: &OuterTerminal,
         theme: Theme,

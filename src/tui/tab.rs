@@ -17,9 +17,9 @@ pub enum Tab {
 }
 
 impl Tab {
-    pub const OF_CLUSTER: [Self; 6] =
+    pub(crate) const OF_CLUSTER: [Self; 6] =
         [Self::Overview, Self::Live, Self::Logs, Self::Events, Self::Release, Self::Why];
-    pub const ABOVE_CLUSTERS: [Self; 2] = [Self::Clusters, Self::Account];
+    pub(crate) const ABOVE_CLUSTERS: [Self; 2] = [Self::Clusters, Self::Account];
 
     pub fn title(self) -> &'static str {
         match self {

@@ -164,7 +164,7 @@ pub struct Context<'a> {
     pub cluster: &'a ClusterState,
     /// What the user has chosen.
     pub settings: &'a Settings,
-    pub filter: &'a str,
+    pub(crate) filter: &'a str,
     pub options: &'a Options,
     /// The server's time. It stands still while the display is paused.
     pub now: Timestamp,
@@ -190,7 +190,7 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub fn theme(&self) -> &'a Theme {
+    pub(crate) fn theme(&self) -> &'a Theme {
         &self.options.theme
     }
 
@@ -215,7 +215,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the live samples if an earlier moment is shown.
-    pub fn past(&self) -> Option<&'a Live> {
+    pub(crate) fn past(&self) -> Option<&'a Live> {
         self.live.filter(|live| live.timeline.is_past())
     }
 
@@ -282,7 +282,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
-    pub fn command_flags(&self) -> CommandFlags {
+    pub(crate) fn command_flags(&self) -> CommandFlags {
         let mut flags = cluster_flag(self.state, self.cluster);
         flags.extend(&self.options.command_flags);
         flags
@@ -307,13 +307,13 @@ pub struct Settings {
     pub columns: Option<Vec<Column>>,
     /// The column by which the droplets are sorted. By default the base droplet comes first, then
     /// the oldest.
-    pub sort: Option<Column>,
-    pub is_reversed: bool,
+    pub(crate) sort: Option<Column>,
+    pub(crate) is_reversed: bool,
 }
 
 impl Settings {
     /// The time ranges of charts, with their names.
-    pub const RANGES: [(&'static str, Duration); 6] = [
+    pub(crate) const RANGES: [(&'static str, Duration); 6] = [
         ("15m", Duration::from_secs(15 * 60)),
         ("1h", Duration::from_secs(3600)),
         ("4h", Duration::from_secs(4 * 3600)),
@@ -323,14 +323,14 @@ impl Settings {
     ];
 
     /// Returns the columns of the droplet table after the name.
-    pub fn visible_columns(&self) -> Vec<Column> {
+    pub(crate) fn visible_columns(&self) -> Vec<Column> {
         let [cpu, memory, disk] = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric);
         let usual = [Column::Status, cpu, memory, disk, Column::Age, Column::Price];
         self.columns.clone().unwrap_or_else(|| usual.to_vec())
     }
 
     /// Shows or hides a column.
-    pub fn toggle_column(&mut self, column: Column) {
+    pub(crate) fn toggle_column(&mut self, column: Column) {
         let mut columns = self.visible_columns();
         column::toggle(&mut columns, column);
         self.columns = Some(columns);

@@ -37,7 +37,7 @@ pub fn command<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> ShellCo
 }
 
 /// Returns the command that runs a line on a droplet.
-pub fn run_on(droplet: &str, line: &str) -> ShellCommand {
+pub(crate) fn run_on(droplet: &str, line: &str) -> ShellCommand {
     ShellCommand::Dropscale {
         arguments: shell_words::join(["run", "--on", droplet]),
         flags: CommandFlags::default(),
@@ -57,7 +57,7 @@ impl ShellCommand {
 
     /// Adds the flags that the command lacks. Other programs get none.
     #[must_use]
-    pub fn with_flags(mut self, more: &CommandFlags) -> Self {
+    pub(crate) fn with_flags(mut self, more: &CommandFlags) -> Self {
         if let Self::Dropscale { flags, .. } = &mut self {
             flags.extend(more);
         }
@@ -65,7 +65,7 @@ impl ShellCommand {
     }
 
     /// Changes the text of the arguments, for example to remove control characters.
-    pub fn map_words(&mut self, change: impl Fn(&str) -> String) {
+    pub(crate) fn map_words(&mut self, change: impl Fn(&str) -> String) {
         match self {
             Self::Dropscale { arguments, remote, .. } => {
                 *arguments = change(arguments);
@@ -76,7 +76,7 @@ impl ShellCommand {
     }
 
     /// Returns what follows `dropscale`, unless the command runs another program.
-    pub fn arguments(&self) -> Option<String> {
+    pub(crate) fn arguments(&self) -> Option<String> {
         let Self::Dropscale { arguments, flags, remote } = self else { return None };
         Some(match remote {
             Some(remote) => format!("{arguments}{flags} -- {remote}"),
@@ -98,7 +98,7 @@ impl ShellCommand {
 pub struct CommandFlags(Vec<(&'static str, String)>);
 
 impl CommandFlags {
-    pub fn one(name: &'static str, value: &str) -> Self {
+    pub(crate) fn one(name: &'static str, value: &str) -> Self {
         Self(vec![(name, value.to_owned())])
     }
 
@@ -126,7 +126,7 @@ impl Display for CommandFlags {
 }
 
 /// Returns the line that gives a droplet a tag that may not exist yet. doctl does not create it.
-pub fn tag_droplet(id: impl Display, tag: &str) -> String {
+pub(crate) fn tag_droplet(id: impl Display, tag: &str) -> String {
     format!("doctl compute tag create {tag}; doctl compute droplet tag {id} --tag-name {tag}")
 }
 
@@ -137,7 +137,7 @@ pub fn option(name: &str, value: &str) -> String {
 }
 
 /// Returns the argument for a droplet or a snapshot: its name, unless that could be misread.
-pub fn name_or_id(name: &str, id: impl Display) -> String {
+pub(crate) fn name_or_id(name: &str, id: impl Display) -> String {
     let is_id = name.chars().all(|c| c.is_ascii_digit());
     if is_id || SELECTORS.contains(&name) || !name.split(' ').all(is_plain_word) {
         return id.to_string();

@@ -39,7 +39,7 @@ pub enum WantedMonth {
 
 impl WantedMonth {
     /// Returns the first day of the month. `current` is the first day of the current month.
-    pub fn resolve(self, current: Date) -> Date {
+    pub(crate) fn resolve(self, current: Date) -> Date {
         match self {
             Self::Current => current,
             Self::Previous => current.saturating_sub(1.month()),

@@ -7,7 +7,7 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Removes control and invisible characters. Tabs and line ends become spaces, so that words stay
 /// apart.
-pub fn clean(text: &str) -> Cow<'_, str> {
+pub(crate) fn clean(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_safe) {
         return Cow::Borrowed(text);
     }
@@ -20,7 +20,7 @@ pub fn clean(text: &str) -> Cow<'_, str> {
 
 /// Returns true if a text only has visible ASCII characters and spaces. It uses no iterator, which
 /// would be too slow for a million log lines in our lightly optimised builds.
-pub fn is_plain_ascii(text: &str) -> bool {
+pub(crate) fn is_plain_ascii(text: &str) -> bool {
     let mut rest = text.as_bytes();
     while let [b' '..=b'~', after @ ..] = rest {
         rest = after;
@@ -29,7 +29,7 @@ pub fn is_plain_ascii(text: &str) -> bool {
 }
 
 /// Makes control and invisible characters visible, such as `\x1b`. Tabs stay.
-pub fn escape(text: &str) -> Cow<'_, str> {
+pub(crate) fn escape(text: &str) -> Cow<'_, str> {
     if is_plain_ascii(text) || text.chars().all(is_safe) {
         return Cow::Borrowed(text);
     }
@@ -48,7 +48,7 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 
 /// Returns true unless a character is a control character, a directional mark, or another invisible
 /// character.
-pub fn is_safe(c: char) -> bool {
+pub(crate) fn is_safe(c: char) -> bool {
     let is_invisible = matches!(c,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
         | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}'
@@ -57,7 +57,7 @@ pub fn is_safe(c: char) -> bool {
 }
 
 /// Returns the ASCII character that looks most like this one.
-pub fn to_ascii(c: char) -> char {
+pub(crate) fn to_ascii(c: char) -> char {
     match c {
         ' '..='~' => c,
         '░' => '.',
@@ -81,7 +81,7 @@ pub fn to_ascii(c: char) -> char {
 }
 
 /// Returns a text in at most `width` columns. If something is cut off, it ends in `…`.
-pub fn fit(text: &str, width: usize) -> String {
+pub(crate) fn fit(text: &str, width: usize) -> String {
     let text = clean(text);
     if text.width() <= width {
         return text.into_owned();
@@ -105,12 +105,12 @@ fn take_columns(characters: impl Iterator<Item = char>, width: usize) -> String 
 }
 
 /// Breaks a text between words. A word that is longer than a line stays whole.
-pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
+pub(crate) fn wrap_words(text: &str, width: usize) -> Vec<String> {
     fill_lines(text.split(' '), width)
 }
 
 /// Like [`wrap_words`], but a command in backticks stays whole, so that it can be copied.
-pub fn wrap_prose(text: &str, width: usize) -> Vec<String> {
+pub(crate) fn wrap_prose(text: &str, width: usize) -> Vec<String> {
     // An odd number of backticks means that one is part of a name, so they mark no commands.
     let has_commands = text.matches('`').count().is_multiple_of(2);
     let mut is_in_command = false;
@@ -124,7 +124,7 @@ pub fn wrap_prose(text: &str, width: usize) -> Vec<String> {
 }
 
 /// Returns the columns that a text takes. Its colours take none.
-pub fn visible_width(text: &str) -> usize {
+pub(crate) fn visible_width(text: &str) -> usize {
     let mut parts = text.split('\x1b');
     let before_colors = parts.next().unwrap_or_default().width();
     let after_code = |part: &str| part.split_once('m').map_or(0, |(_, rest)| rest.width());
@@ -151,7 +151,7 @@ fn fill_lines<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<Str
 }
 
 /// Returns a name in at most `width` columns. Names differ at their end, so the middle is left out.
-pub fn fit_name(name: &str, width: usize) -> String {
+pub(crate) fn fit_name(name: &str, width: usize) -> String {
     let name = clean(name);
     if name.width() <= width || width < 4 {
         return fit(&name, width);
@@ -162,7 +162,7 @@ pub fn fit_name(name: &str, width: usize) -> String {
 }
 
 /// Returns true if a text contains `lowercase` in any case.
-pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
+pub(crate) fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
     if lowercase.is_empty() || text.is_ascii() {
         find_ignoring_ascii_case(text, lowercase).is_some()
     } else {
@@ -171,7 +171,7 @@ pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
 }
 
 /// Returns the byte at which a text contains `lowercase`, with its ASCII letters in any case.
-pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
+pub(crate) fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
     let wanted = lowercase.as_bytes();
     let Some(first) = wanted.first() else { return Some(0) };
     let is_match =
@@ -180,14 +180,14 @@ pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
 }
 
 /// Formats a number such as `13,410`.
-pub fn group_digits(number: usize) -> String {
+pub(crate) fn group_digits(number: usize) -> String {
     match number / 1000 {
         0 => number.to_string(),
         thousands => format!("{},{:03}", group_digits(thousands), number % 1000),
     }
 }
 
-pub fn capitalize(text: &str) -> String {
+pub(crate) fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     let Some(first) = characters.next() else { return String::new() };
     first.to_uppercase().chain(characters).collect()
@@ -195,12 +195,12 @@ pub fn capitalize(text: &str) -> String {
 
 /// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use
 /// it anyway.
-pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
+pub(crate) fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
     locale(variable).is_none_or(|name| name.to_ascii_lowercase().replace('-', "").contains("utf8"))
 }
 
 /// Returns the name of the locale for characters.
-pub fn locale(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+pub(crate) fn locale(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let set = |name| variable(name).filter(|value| !value.is_empty());
     ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set)
 }

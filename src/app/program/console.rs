@@ -27,12 +27,12 @@ use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 #[derive(Debug, Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Console {
-    pub format: OutputFormat,
+    pub(crate) format: OutputFormat,
     /// Writes documents as YAML instead of JSON.
     is_yaml: bool,
-    pub style: Style,
+    pub(crate) style: Style,
     /// Whether there is a terminal to ask for confirmation on.
-    pub can_ask: bool,
+    pub(crate) can_ask: bool,
     messages: Messages,
     out_is_terminal: bool,
     err_is_terminal: bool,
@@ -56,11 +56,11 @@ enum Messages {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Style {
     /// Whether colours are used.
-    pub color: bool,
+    pub(crate) color: bool,
     /// Whether only ASCII characters are used.
     pub ascii: bool,
     /// Whether tables have more columns.
-    pub wide: bool,
+    pub(crate) wide: bool,
     /// The width of the terminal, if tables have to fit into it.
     pub width: Option<usize>,
 }
@@ -127,7 +127,7 @@ impl Style {
         Self { color, ascii, wide, width }
     }
 
-    pub fn paint(self, ink: Ink, text: &str) -> String {
+    pub(crate) fn paint(self, ink: Ink, text: &str) -> String {
         if !self.color {
             return text.to_owned();
         }
@@ -340,12 +340,12 @@ impl Console {
 
     /// Returns a console that prints on another thread, so that the caller never blocks.
     #[must_use]
-    pub fn non_blocking(self) -> Self {
+    pub(crate) fn non_blocking(self) -> Self {
         Self { printer: Printer::start(Stream::write).ok(), ..self }
     }
 
     #[must_use]
-    pub fn with_printer(self, printer: &'static Printer) -> Self {
+    pub(crate) fn with_printer(self, printer: &'static Printer) -> Self {
         Self { printer: Some(printer), ..self }
     }
 
@@ -355,7 +355,7 @@ impl Console {
     }
 
     /// Resolves when the reader of non-blocking output has closed it.
-    pub async fn closed(self) {
+    pub(crate) async fn closed(self) {
         match self.printer {
             Some(printer) => printer.closed.notified().await,
             None => pending().await,
@@ -403,7 +403,7 @@ impl Console {
         self.print_to(Stream::Out, text)
     }
 
-    pub fn print_to(self, stream: Stream, text: &str) -> Result<(), Failure> {
+    pub(crate) fn print_to(self, stream: Stream, text: &str) -> Result<(), Failure> {
         match self.output(stream, text) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
             _ => Ok(()),
@@ -411,7 +411,7 @@ impl Console {
     }
 
     /// Prints a part of a longer output. A closed output is an error, which ends the command.
-    pub fn print_next(self, text: &str) -> Result<(), Failure> {
+    pub(crate) fn print_next(self, text: &str) -> Result<(), Failure> {
         Ok(self.output(Stream::Out, text)?)
     }
 
@@ -420,7 +420,7 @@ impl Console {
     }
 
     /// Prints one of several documents: JSON on one line, YAML after a line that separates them.
-    pub fn document_line(self, document: &Value) -> Result<(), Failure> {
+    pub(crate) fn document_line(self, document: &Value) -> Result<(), Failure> {
         let text = if self.is_yaml {
             format!("---\n{}", to_yaml(document)?)
         } else {
@@ -447,7 +447,7 @@ impl Console {
 
     /// Replaces the contents of the terminal. Without a terminal, prints the text below the last
     /// one.
-    pub fn redraw(self, text: &str) -> Result<(), Failure> {
+    pub(crate) fn redraw(self, text: &str) -> Result<(), Failure> {
         let clear = if self.out_is_terminal { CLEAR_SCREEN } else { "" };
         let text = self.printable(Stream::Out, text);
         Ok(self.send(Stream::Out, format!("{clear}{text}\n"))?)
@@ -471,7 +471,7 @@ impl Console {
     }
 
     /// Prints progress, if standard error is a terminal.
-    pub fn progress(self, text: &str) {
+    pub(crate) fn progress(self, text: &str) {
         if self.shows_progress() {
             self.status(text);
         }
@@ -481,7 +481,7 @@ impl Console {
         self.messages == Messages::Progress
     }
 
-    pub fn warn(self, text: &str) {
+    pub(crate) fn warn(self, text: &str) {
         self.note(&self.labelled(Level::WARN, text));
     }
 
@@ -541,7 +541,7 @@ impl Console {
     }
 
     /// Asks a question to which an empty answer is a yes. The end of the input is a no.
-    pub fn recommend(self, question: &str) -> bool {
+    pub(crate) fn recommend(self, question: &str) -> bool {
         let mut answer = String::new();
         let asked = self.prompt(&format!("{question} [Y/n]"));
         let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));

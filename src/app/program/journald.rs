@@ -10,7 +10,7 @@ use super::printer::Stream;
 impl Stream {
     /// Returns true if the stream leads to the systemd journal. `JOURNAL_STREAM` alone proves
     /// nothing, since a shell in a unit can redirect its output.
-    pub fn is_journal(self) -> bool {
+    pub(crate) fn is_journal(self) -> bool {
         let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
         let about = match self {
             Self::Out => fstat(io::stdout()),
@@ -21,7 +21,7 @@ impl Stream {
 
     /// Returns the start of a line of this level. It is empty unless the stream leads to the
     /// journal.
-    pub fn priority(self, level: Level) -> &'static str {
+    pub(crate) fn priority(self, level: Level) -> &'static str {
         if !self.is_journal() {
             return "";
         }

@@ -30,7 +30,7 @@ pub enum Lookup<'a> {
 
 impl<'a> Lookup<'a> {
     /// Returns the lookup for a command that takes `--all`.
-    pub fn whole_account_if(all: bool) -> Self {
+    pub(crate) fn whole_account_if(all: bool) -> Self {
         if all { Self::Account } else { Self::ClusterOrAccount }
     }
 

@@ -17,7 +17,7 @@ pub struct Global {
     pub flags: Flags,
     /// Show the API requests that would change something, without sending them
     #[arg(long, global = true)]
-    pub dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Output format: text, wide, json or yaml [default: text on a terminal, otherwise json]
     #[arg(short, long, global = true, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Option<Output>,
@@ -30,19 +30,19 @@ pub struct Global {
         hide_possible_values = true
     )]
     #[arg(hide_short_help = true)]
-    pub color: ColorChoice,
+    pub(crate) color: ColorChoice,
     /// Only print ASCII characters
     #[arg(long, global = true, hide_short_help = true)]
     pub ascii: bool,
     /// Print only results and errors
     #[arg(short, long, global = true, conflicts_with = "verbose")]
-    pub quiet: bool,
+    pub(crate) quiet: bool,
     /// Log to standard error. Repeat for more details
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Append the log to this file. The terminal interface has no other log
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
-    pub log_file: Option<PathBuf>,
+    pub(crate) log_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -49,7 +49,7 @@ pub struct Printer {
     /// The number of skipped messages that are not reported yet.
     lost: AtomicUsize,
     /// Notified when the reader of standard output has closed it.
-    pub closed: Notify,
+    pub(crate) closed: Notify,
 }
 
 impl Printer {

@@ -26,7 +26,7 @@ pub struct AutoArgs {
     pub listen: Option<SocketAddr>,
     /// File with the secret that requests to --listen must send to read or scale the cluster with op=
     #[arg(long, value_name = "FILE", requires = "listen")]
-    pub secret_file: Option<PathBuf>,
+    pub(crate) secret_file: Option<PathBuf>,
 }
 
 /// Parses the address of a server, such as `localhost:9184`.

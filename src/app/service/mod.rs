@@ -34,7 +34,7 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::time::{MissedTickBehavior, interval};
 
 use self::alerts::Alerts;
-pub use self::args::{AutoArgs, listen_address};
+pub(crate) use self::args::AutoArgs;
 use self::clusters::{Clusters, Running};
 pub(crate) use self::config_in_use::find_config_in_use;
 pub use self::feed::NotificationFeed;

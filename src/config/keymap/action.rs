@@ -2,7 +2,7 @@
 
 /// An action that a key triggers. The table of key bindings describes each one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyAction {
+pub enum KeyAction {
     /// Runs an operation, on the selected droplet if it is about one.
     Operate(KeyOperation),
     /// Replaces the selected clone, which takes two operations.
@@ -121,7 +121,7 @@ impl KeyAction {
 
 /// An operation that a key can ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyOperation {
+pub enum KeyOperation {
     Up,
     Down,
     Detach,

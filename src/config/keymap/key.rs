@@ -52,7 +52,7 @@ const NAMES: [(&str, KeyCode); 18] = [
 
 impl Key {
     /// Returns true if the key types or deletes a character in a text field.
-    pub fn is_text(self) -> bool {
+    pub(crate) fn is_text(self) -> bool {
         let edits = matches!(self.code, KeyCode::Char(_) | KeyCode::Backspace | KeyCode::Delete);
         edits && !self.control && !self.alt
     }

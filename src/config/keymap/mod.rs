@@ -13,8 +13,8 @@ use std::fmt::Write as _;
 
 pub(crate) use action::{KeyAction, KeyOperation, PageName};
 use crossterm::event::KeyEvent;
-pub use key::Key;
-pub use overrides::KeyOverride;
+pub(crate) use key::Key;
+pub(crate) use overrides::KeyOverride;
 
 /// The part of the interface in which a key is pressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub const MOUSE: [(&str, &str); 8] = [
 ];
 
 /// The heading of the mouse actions in the help and the documentation.
-pub const MOUSE_TITLE: &str = "Mouse (with --mouse)";
+pub(crate) const MOUSE_TITLE: &str = "Mouse (with --mouse)";
 
 /// An action and its keys.
 #[derive(Debug, Clone, PartialEq)]

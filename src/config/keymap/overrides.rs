@@ -71,7 +71,7 @@ impl Binding {
 
 impl Keymap {
     /// Returns the key bindings with these changes, and the keys that could not be bound.
-    pub fn with_overrides(&self, overrides: &[KeyOverride]) -> (Self, Vec<KeyConflict>) {
+    pub(crate) fn with_overrides(&self, overrides: &[KeyOverride]) -> (Self, Vec<KeyConflict>) {
         let mut bindings = self.bindings.clone();
         apply_overrides(&mut bindings, overrides);
         restore_fixed_keys(&mut bindings);

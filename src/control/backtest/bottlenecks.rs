@@ -6,8 +6,8 @@ use crate::model::cluster::LearnedLimit;
 
 #[derive(Debug, Clone, Default)]
 pub struct Bottlenecks {
-    pub imbalance: Imbalance,
-    pub limit: Option<LearnedLimit>,
+    pub(crate) imbalance: Imbalance,
+    pub(crate) limit: Option<LearnedLimit>,
 }
 
 impl Bottlenecks {

@@ -34,7 +34,12 @@ pub fn observe(
 }
 
 /// Returns a healthy droplet. The one with the id 0 is the base droplet.
-pub fn member(spec: &ClusterSpec, id: u64, created_at: Timestamp, price: Option<Price>) -> Member {
+pub(crate) fn member(
+    spec: &ClusterSpec,
+    id: u64,
+    created_at: Timestamp,
+    price: Option<Price>,
+) -> Member {
     let role = if id == 0 { Role::Base } else { Role::Clone };
     let droplet = Droplet {
         id: DropletId(id),

@@ -3,7 +3,7 @@
 //! [`replay`]. Pure functions without I/O or clock.
 
 mod bottlenecks;
-pub mod chart;
+pub(crate) mod chart;
 pub mod cluster;
 mod outcome;
 pub mod replay;

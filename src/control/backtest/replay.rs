@@ -22,23 +22,23 @@ use crate::model::policy::{
 };
 
 /// The time from the request for a droplet until it serves. Several start at the same time.
-pub const START_TIME: Duration = Duration::from_secs(90);
+pub(crate) const START_TIME: Duration = Duration::from_secs(90);
 
 /// The time from when a droplet leaves the load balancer until it is deleted. Several are removed
 /// one after another.
-pub const REMOVAL_TIME: Duration = Duration::from_secs(60);
+pub(crate) const REMOVAL_TIME: Duration = Duration::from_secs(60);
 
 /// The time between two samples of the metrics.
-pub const METRICS_STEP: Duration = Duration::from_secs(120);
+pub(crate) const METRICS_STEP: Duration = Duration::from_secs(120);
 
 /// The time until a sample can be read.
-pub const METRICS_DELAY: Duration = Duration::from_secs(90);
+pub(crate) const METRICS_DELAY: Duration = Duration::from_secs(90);
 
 /// The time between two decisions, as with `auto --watch`.
-pub const DECISION_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const DECISION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The metrics that the model has.
-pub const METRICS: [Metric; 3] = [Metric::Cpu, Metric::Load, Metric::Requests];
+pub(crate) const METRICS: [Metric; 3] = [Metric::Cpu, Metric::Load, Metric::Requests];
 
 /// Each replay starts with this much constant traffic, so that the number of droplets at the start
 /// fits the policy.
@@ -160,9 +160,9 @@ pub struct Count {
     /// Droplets that handle requests.
     pub serving: usize,
     /// All droplets, including those that start or are being removed.
-    pub billed: usize,
+    pub(crate) billed: usize,
     /// Whether the cluster has no room for another droplet.
-    pub is_at_maximum: bool,
+    pub(crate) is_at_maximum: bool,
 }
 
 /// What is being changed. No decisions are made meanwhile.

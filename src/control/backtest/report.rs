@@ -15,7 +15,7 @@ use crate::model::policy::{ForecastMode, Policy, Thresholds};
 const ASSUMED_PEAK_USAGE: f64 = 0.5;
 
 /// How much earlier traffic forecasts need.
-pub const LEARNING_PERIOD: Duration = Duration::from_secs(14 * 86_400);
+pub(crate) const LEARNING_PERIOD: Duration = Duration::from_secs(14 * 86_400);
 
 /// Where the number of requests that a droplet can handle comes from.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -32,12 +32,12 @@ pub enum CapacityOrigin {
 pub struct BacktestInput {
     pub traffic: Traffic,
     /// The requests per second before the replayed period, for forecasts.
-    pub earlier: Vec<Sample>,
+    pub(crate) earlier: Vec<Sample>,
     /// What the numbers in a file mean. `None` if the traffic is that of the load balancer.
     pub unit: Option<TraceUnit>,
     pub droplets: Droplets,
     /// Where the capacity of the droplets comes from.
-    pub capacity_origin: CapacityOrigin,
+    pub(crate) capacity_origin: CapacityOrigin,
     /// The number of droplets that the cluster had. Empty if unknown.
     pub healthy: Series,
 }
@@ -48,7 +48,7 @@ pub struct ReportRow {
     /// The name of the policy, such as `CPU 60%`.
     pub title: String,
     pub policy: Policy,
-    pub is_configured: bool,
+    pub(crate) is_configured: bool,
     /// What the policy would have done.
     pub outcome: ReplayOutcome,
 }
@@ -60,13 +60,13 @@ pub struct Report {
     pub input: BacktestInput,
     pub rows: Vec<ReportRow>,
     /// What the cluster really did, if that is known.
-    pub actual: Option<ReplayOutcome>,
+    pub(crate) actual: Option<ReplayOutcome>,
     /// Metrics of the configured policy that cannot be replayed.
     pub ignored: Vec<Metric>,
 }
 
 /// Returns a capacity that fits the highest rate and the maximum number of droplets.
-pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
+pub(crate) fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
     traffic.peak() / (policy.max as f64 * ASSUMED_PEAK_USAGE)
 }
 
@@ -109,7 +109,7 @@ impl Report {
     }
 
     /// Returns the most interesting row: the configured one, or the one in the middle.
-    pub fn main_row(&self) -> Option<&ReportRow> {
+    pub(crate) fn main_row(&self) -> Option<&ReportRow> {
         self.rows
             .iter()
             .find(|row| row.is_configured)
@@ -117,7 +117,7 @@ impl Report {
     }
 
     /// Returns the report as JSON, with hourly means.
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let BacktestInput { traffic, unit, droplets, capacity_origin, .. } = &self.input;
         let (origin, measured_at) = match capacity_origin {
             CapacityOrigin::Given => ("given", None),
@@ -228,7 +228,7 @@ fn with_cpu_target(policy: &Policy, target: f64) -> Policy {
 
 impl BacktestInput {
     /// Returns true if forecasts know enough earlier traffic.
-    pub fn can_forecast(&self) -> bool {
+    pub(crate) fn can_forecast(&self) -> bool {
         self.earlier
             .first()
             .is_some_and(|first| elapsed(first.at, self.traffic.start) >= LEARNING_PERIOD)

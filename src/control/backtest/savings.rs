@@ -24,10 +24,10 @@ const TARGET_PERCENT: f64 = 60.0;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Savings {
     /// For how long the traffic is known.
-    pub known: Duration,
+    pub(crate) known: Duration,
     pub outcome: ReplayOutcome,
     pub monthly: f64,
-    pub actual_monthly: f64,
+    pub(crate) actual_monthly: f64,
 }
 
 /// Why there is no estimate.
@@ -100,7 +100,7 @@ impl Savings {
     }
 
     /// Returns the period in words: `7d`.
-    pub fn period(&self) -> String {
+    pub(crate) fn period(&self) -> String {
         const DAY_S: u64 = 86_400;
         let rounded_days = (self.known.as_secs() + DAY_S / 2) / DAY_S;
         format_duration(Duration::from_secs(rounded_days * DAY_S))

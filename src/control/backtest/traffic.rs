@@ -65,22 +65,22 @@ impl Traffic {
     }
 
     /// Returns the length of the whole period.
-    pub fn duration(&self) -> Duration {
+    pub(crate) fn duration(&self) -> Duration {
         duration(self.rates.len())
     }
 
     /// Returns for how long the traffic is known.
-    pub fn known(&self) -> Duration {
+    pub(crate) fn known(&self) -> Duration {
         duration(self.rates.iter().flatten().count())
     }
 
     /// Returns for how long the traffic is unknown.
-    pub fn missing(&self) -> Duration {
+    pub(crate) fn missing(&self) -> Duration {
         duration(self.rates.iter().filter(|rate| rate.is_none()).count())
     }
 
     /// Returns the highest rate.
-    pub fn peak(&self) -> f64 {
+    pub(crate) fn peak(&self) -> f64 {
         self.rates.iter().flatten().copied().fold(0.0, f64::max)
     }
 }

@@ -89,14 +89,14 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the base droplet, even if it lacks the cluster's tag.
-    pub fn base(&self) -> Option<&Droplet> {
+    pub(crate) fn base(&self) -> Option<&Droplet> {
         let member = self.observation.base_member().map(|member| &member.droplet);
         member.or_else(|| self.account.iter().find(|droplet| self.spec.is_base(droplet)))
     }
 
     /// Returns the load balancer that the cluster's droplets are behind, if it is not the
     /// configured one.
-    pub fn other_load_balancer(&self) -> Option<&LoadBalancer> {
+    pub(crate) fn other_load_balancer(&self) -> Option<&LoadBalancer> {
         if self.observation.members.iter().any(|member| member.attached) {
             return None;
         }
@@ -109,7 +109,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the sizes that clones can have.
-    pub fn clone_sizes(&self) -> Vec<&Size> {
+    pub(crate) fn clone_sizes(&self) -> Vec<&Size> {
         let mut sizes: Vec<&Size> = self.observation.clone_sizes.iter().collect();
         if self.spec.clone.size.is_none()
             && let Some(base) = self.observation.base_member()

@@ -21,7 +21,7 @@ mod limits;
 mod load_balancer;
 mod login;
 mod missing;
-pub mod rehearse;
+pub(crate) mod rehearse;
 pub(crate) mod report;
 mod sizes;
 mod snapshot;
@@ -50,7 +50,8 @@ pub(crate) use login::{LoginChecks, check_by_login};
 use serde::Serialize;
 pub(crate) use survey::{Balancer, Survey};
 pub(crate) use survey_login::{SurveyLogin, UserSource};
-pub use token::{MissingScopes, SCOPES};
+pub(crate) use token::MissingScopes;
+pub use token::SCOPES;
 pub(crate) use unchecked::{AccountPart, Unchecked};
 pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
@@ -78,20 +79,20 @@ pub enum Topic {
 pub struct Diagnosis {
     /// How important the problem is.
     pub level: Level,
-    pub about: Topic,
+    pub(crate) about: Topic,
     pub problem: Advice,
     /// The consequence of the problem. Empty if `problem` already states it.
-    pub consequence: String,
+    pub(crate) consequence: String,
     /// What to do, with the command or the address.
-    pub solution: Advice,
+    pub(crate) solution: Advice,
     /// The droplets that have the problem.
     pub droplets: Vec<DropletId>,
     /// The known monthly price of the affected droplets that are billed without getting traffic.
     pub monthly: Option<f64>,
     /// How many droplets are missing from `monthly` because their price is unknown.
-    pub unpriced: usize,
+    pub(crate) unpriced: usize,
     /// How `doctor --fix` repairs the problem, if it can.
-    pub fix: Option<Fix>,
+    pub(crate) fix: Option<Fix>,
 }
 
 /// A repair by `doctor --fix`.
@@ -105,7 +106,7 @@ pub enum Fix {
 
 impl Diagnosis {
     /// A valid setting that is probably a mistake. The warning says what to do.
-    pub fn of_configuration(warning: &str) -> Self {
+    pub(crate) fn of_configuration(warning: &str) -> Self {
         Self::new(Level::Warning, Topic::Configuration, warning.to_owned(), "", String::new())
     }
 

@@ -63,7 +63,7 @@ impl AccountPart {
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unchecked {
-    pub part: AccountPart,
+    pub(crate) part: AccountPart,
     pub error: CloudError,
 }
 
@@ -76,7 +76,7 @@ impl Unchecked {
     }
 
     /// Returns a note for each failure, and one for all missing scopes, which one new token solves.
-    pub fn notes(all: &[Self]) -> Vec<Diagnosis> {
+    pub(crate) fn notes(all: &[Self]) -> Vec<Diagnosis> {
         let (forbidden, failed): (Vec<_>, Vec<_>) =
             all.iter().partition(|gap| gap.missing_scope().is_some());
         let mut notes: Vec<Diagnosis> = failed.into_iter().map(explain_failure).collect();

@@ -17,7 +17,7 @@ pub struct Author {
 }
 
 impl Author {
-    pub fn for_this_process(user: Option<&str>, run: String) -> Self {
+    pub(crate) fn for_this_process(user: Option<&str>, run: String) -> Self {
         // `user` can be missing, for example in a systemd timer.
         let user = user
             .map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);

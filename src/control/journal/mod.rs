@@ -19,10 +19,11 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub use author::Author;
-pub(crate) use reader::is_full;
-pub use reader::{Contents, Tail, read};
+pub use reader::read;
+pub(crate) use reader::{Contents, Tail, is_full};
 use record::OUTPUT_PHASE;
-pub use record::{Record, RecordKind};
+pub(crate) use record::Record;
+pub use record::RecordKind;
 use steps::Steps;
 pub use writer::JournalWriter;
 
@@ -52,7 +53,7 @@ impl Journal {
     }
 
     /// Updates the account id. `None` keeps the last known one.
-    pub fn set_account(&mut self, account: Option<String>) {
+    pub(crate) fn set_account(&mut self, account: Option<String>) {
         if account.is_some() {
             self.account = account;
         }
@@ -60,7 +61,7 @@ impl Journal {
 
     /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they
     /// were not adopted since.
-    pub fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
+    pub(crate) fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
         if let Some(writer) = &self.writer
             && let Ok(contents) = writer.read()
         {
@@ -82,7 +83,7 @@ impl Journal {
     }
 
     /// Records that a clone of version `2f7c62e` was adopted.
-    pub fn adopted(&self, droplet: &Droplet, nonce: &Nonce) {
+    pub(crate) fn adopted(&self, droplet: &Droplet, nonce: &Nonce) {
         if let Some(writer) = &self.writer {
             let record = legacy::adoption(&self.cluster, droplet, nonce, self.clock.now());
             writer.write(Record { account: self.account.clone(), ..record });

@@ -84,7 +84,7 @@ impl JournalWriter {
     }
 
     /// Returns why records are lost, once.
-    pub fn take_error(&self) -> Option<String> {
+    pub(crate) fn take_error(&self) -> Option<String> {
         let mut error = self.error.lock().unwrap_or_else(PoisonError::into_inner);
         let WriteError::New(text) = &mut *error else { return None };
         let text = std::mem::take(text);

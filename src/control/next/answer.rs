@@ -61,7 +61,7 @@ pub(crate) enum Delay {
 
 /// Why a goal cannot go on.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum BlockReason {
+pub enum BlockReason {
     /// The next operation, if it is known, would be refused.
     Refused(Option<Operation>, Refusal),
     /// A queue worker is not removed without help.

@@ -25,8 +25,7 @@ pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::has_open_outcome;
 use jiff::Timestamp;
 pub(crate) use lock_wait::LockWait;
-pub use request::allows_next;
-pub(crate) use request::may_follow;
+pub(crate) use request::{allows_next, may_follow};
 pub(crate) use turn::{Obstacle, Overload, Purpose, RollingStep, Turn, turn};
 
 use crate::control::scaling::{
@@ -120,7 +119,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
 
 impl Goal {
     /// Returns the change, if it preempts autoscaling's addition.
-    pub fn urgent_change(&self) -> Option<Change> {
+    pub(crate) fn urgent_change(&self) -> Option<Change> {
         let change = match self {
             Self::Request(operation) => operation.change.clone(),
             Self::Deploy(confirmed) => Change::Deploy(confirmed.deployment.clone()),
@@ -131,7 +130,7 @@ impl Goal {
 
     /// Returns true if nothing more is tried after this operation, whatever the cluster looks like
     /// then.
-    pub fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
+    pub(crate) fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
         let is_done = matches!(state.outcome, Some(Outcome::Done(_)));
         let is_refused = matches!(state.outcome, Some(Outcome::Refused(_)));
         match self {
@@ -152,7 +151,7 @@ impl Goal {
 
     /// Returns true if this answer ends the goal. A round of autoscaling only waits for the drain
     /// commands, and leaves the rest to the next round.
-    pub fn is_ended_at(&self, answer: &Next) -> bool {
+    pub(crate) fn is_ended_at(&self, answer: &Next) -> bool {
         match answer {
             Next::Done => true,
             Next::Do(_)
@@ -164,7 +163,7 @@ impl Goal {
 
     /// Returns true if the drain command runs for finishing queue workers beside whatever comes
     /// next.
-    pub fn asks_queue_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
+    pub(crate) fn asks_queue_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
         match self {
             Self::Autoscale(..) => {
                 situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers

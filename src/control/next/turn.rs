@@ -62,7 +62,7 @@ pub(crate) enum Turn {
 
 /// An overload that no scale-up will end.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Overload {
+pub struct Overload {
     pub load: String,
     pub obstacle: Obstacle,
     /// How many clones a person should add.

@@ -21,7 +21,7 @@ use std::time::Duration;
 pub(crate) use account::allowance::Allowance;
 pub(crate) use account::watched::{Interest, MetricResponses, WatchedMetrics};
 pub(crate) use account::{Gap, listing_requests, read_account};
-pub use fetch::budget::{detail_interval, steps_per_reading};
+pub(crate) use fetch::budget::{detail_interval, steps_per_reading};
 pub use fetch::cached::CachedMetrics;
 pub(crate) use fetch::cached::{
     CacheOwner, CachedFirewalls, CachedResponse, CachedSeries, CachedStatus,
@@ -35,11 +35,10 @@ use health::own_check::OwnChecks;
 use jiff::Timestamp;
 pub(crate) use metrics::counts::Counts;
 use metrics::memory::MemoryTotals;
-pub use metrics::samples::Samples;
+pub(crate) use metrics::samples::Samples;
 pub(crate) use past::imbalance::Imbalance;
 pub(crate) use past::responses::read_recent_responses;
-pub use past::{Capacity, PastTraffic};
-pub(crate) use past::{PastLoad, read_traffic};
+pub(crate) use past::{PastLoad, PastTraffic, read_traffic};
 use release::canary::CanaryReader;
 use release::rebuild::RebuildCheck;
 use release::snapshot_request::SnapshotCheck;
@@ -87,7 +86,7 @@ pub struct Observer {
     cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
     pub reloaded: ReloadedSettings,
-    pub unwritten: UnwrittenTags,
+    pub(crate) unwritten: UnwrittenTags,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -204,7 +203,7 @@ impl Observer {
 
     /// Starts with these requests, which an earlier observer has read.
     #[must_use]
-    pub fn with_requests(mut self, requests: Series) -> Self {
+    pub(crate) fn with_requests(mut self, requests: Series) -> Self {
         let known = match (requests.samples().first(), requests.last()) {
             (Some(first), Some(last)) => Some(Window { start: first.at, end: last.at }),
             _ => None,
@@ -222,7 +221,7 @@ impl Observer {
 
     /// Lets a release go on without error counts, if its rules do not compare them.
     #[must_use]
-    pub fn with_release_policy(mut self, policy: &ReleasePolicy) -> Self {
+    pub(crate) fn with_release_policy(mut self, policy: &ReleasePolicy) -> Self {
         self.canary.are_errors_optional = policy.error_rise.is_none();
         self
     }
@@ -240,7 +239,7 @@ impl Observer {
 
     /// The same observer with another handle to the account.
     #[must_use]
-    pub fn with_cloud(self, cloud: Arc<dyn Cloud>) -> Self {
+    pub(crate) fn with_cloud(self, cloud: Arc<dyn Cloud>) -> Self {
         Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
     }
 
@@ -260,7 +259,7 @@ impl Observer {
     }
 
     /// The scaling records of all machines, the newest last.
-    pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {
+    pub(crate) fn records(&self) -> &Arc<Vec<ScalingRecord>> {
         self.tags.records()
     }
 
@@ -284,7 +283,7 @@ impl Observer {
     }
 
     /// Adds a metric to those for display. Returns false if it was among them.
-    pub fn add_shown(&mut self, metric: Metric) -> bool {
+    pub(crate) fn add_shown(&mut self, metric: Metric) -> bool {
         if self.selection.shown.contains(&metric) {
             return false;
         }
@@ -293,12 +292,12 @@ impl Observer {
     }
 
     /// Records that visitors get errors, so that the disks are read again in case one is full.
-    pub fn note_errors(&mut self, at: Timestamp) {
+    pub(crate) fn note_errors(&mut self, at: Timestamp) {
         self.schedule.note_errors(at, &self.spec.timing);
     }
 
     /// Adds a metric to those that decisions depend on, so that the history has it.
-    pub fn add_essential(&mut self, metric: Metric) {
+    pub(crate) fn add_essential(&mut self, metric: Metric) {
         if !self.selection.essential.contains(&metric) {
             self.selection.essential.push(metric);
         }
@@ -310,7 +309,7 @@ impl Observer {
     }
 
     /// Looks up load balancer and snapshot by name again at the next refresh.
-    pub fn clear_name_cache(&mut self) {
+    pub(crate) fn clear_name_cache(&mut self) {
         self.names = NameCache::default();
         self.tags.expire();
     }

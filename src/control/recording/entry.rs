@@ -204,13 +204,13 @@ pub struct RecordedEvent {
     pub operation: Option<(String, String)>,
     /// The kind of operation that has ended, and its result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ended: Option<(String, String)>,
+    pub(crate) ended: Option<(String, String)>,
     /// The anomaly that the event reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub symptom: Option<Symptom>,
+    pub(crate) symptom: Option<Symptom>,
     /// Whether the process made a step of a release itself or only saw it, as both may report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub witness: Option<Witness>,
+    pub(crate) witness: Option<Witness>,
     /// Unknown before 0.12.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) topic: Option<Topic>,
@@ -291,7 +291,7 @@ impl FinalLogs {
     }
 
     /// Says whether the logs were kept, without quoting them, because they can contain secrets.
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         match &self.problem {
             Some(why) if self.log.is_empty() => {
                 format!("The final logs of {} cannot be read: {why}", self.name)

@@ -21,9 +21,9 @@ pub struct Playback {
     /// The life of each droplet, oldest first.
     pub lanes: Vec<Lane>,
     /// The periods in which a process has recorded.
-    pub covered: Vec<[Timestamp; 2]>,
+    pub(crate) covered: Vec<[Timestamp; 2]>,
     /// The recorded periods in which the health of some droplet was unknown, in seconds.
-    pub unchecked: Vec<[i64; 2]>,
+    pub(crate) unchecked: Vec<[i64; 2]>,
     /// The means over the droplets in the load balancer, if any was deleted or outside it.
     pub means: BTreeMap<Metric, Series>,
     /// The errors, the response time and all requests of the load balancer.

@@ -54,13 +54,13 @@ pub struct Words {
     /// The operation, at the start of a sentence: `Scale-up`.
     pub name: &'static str,
     /// What the operation is doing while it runs, such as `Scaling up`.
-    pub activity: &'static str,
+    pub(crate) activity: &'static str,
     /// The title of its confirmation, such as `Scale up`.
     pub title: &'static str,
     /// The button that confirms it, such as `add`.
-    pub button: &'static str,
+    pub(crate) button: &'static str,
     /// What the command line asks about one droplet, and about several.
-    pub questions: [&'static str; 2],
+    pub(crate) questions: [&'static str; 2],
 }
 
 impl Kind {

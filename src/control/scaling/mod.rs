@@ -36,22 +36,22 @@ mod steering;
 mod steps;
 mod verb;
 
-pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
+pub use adopt::adopt;
+pub(crate) use adopt::{AdoptError, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
-pub use housekeeping::delete_each_tag;
-pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
+pub(crate) use housekeeping::has_recent_unused_tags;
+pub use housekeeping::{delete_each_tag, expired_tags, unused_tags};
 pub use kind::Kind;
-pub use operation::Operation;
-pub use operation::{ConfirmedRelease, Origin};
+pub use operation::{ConfirmedRelease, Operation, Origin};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::detach::{Shortage, advise_addition};
-pub use operations::{
-    Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,
-    unfinished_clones,
+pub use operations::{Change, RollingTask, Selection, has_unfinished, new_droplet};
+pub(crate) use operations::{
+    CountedDroplets, Retry, Wish, change_to_count, first_tags, removal_requests,
 };
-pub(crate) use operations::{CountedDroplets, Retry, Wish, first_tags};
-pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
-pub use plan_text::{PlanLine, PlanText};
+pub use plan::{Plan, PlanOptions};
+pub(crate) use plan::{PlannedDroplet, PlannedDroplets};
+pub(crate) use plan_text::{PlanLine, PlanText};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use replacement::{
     NotReplaced, ReplacementOrder, ReplacementPlan, after_addition, is_out_and_unneeded, is_spare,
@@ -63,10 +63,8 @@ pub(crate) use result::{OperationEnd, OperationError, Outdated, how_to_check};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
-pub(crate) use run::lease::Lease;
-pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
-pub use scaler::Nonces;
-pub use scaler::Scaler;
+pub(crate) use run::lease::{Lease, USABLE_FOR as LOCK_USABLE_FOR, host_name};
+pub use scaler::{Nonces, Scaler};
 pub use steering::Steering;
 pub(crate) use steps::{DropletStep, StepState, reconstruct};
 pub(crate) use verb::Verb;

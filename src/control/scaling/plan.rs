@@ -113,7 +113,7 @@ impl Plan {
     }
 
     /// Returns the number of droplets that the operation works on.
-    pub fn droplet_count(&self) -> usize {
+    pub(crate) fn droplet_count(&self) -> usize {
         self.existing().len() + self.new_names().len()
     }
 }

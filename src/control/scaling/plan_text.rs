@@ -48,7 +48,7 @@ pub enum PlanLine {
 
 impl PlanText {
     /// Returns the lines without the remarks.
-    pub fn effect(&self) -> Advice {
+    pub(crate) fn effect(&self) -> Advice {
         Advice::join(&self.lines, "\n")
     }
 
@@ -56,12 +56,12 @@ impl PlanText {
         self.lines.push(line.into());
     }
 
-    pub fn prepend(&mut self, line: impl Into<PlanLine>) {
+    pub(crate) fn prepend(&mut self, line: impl Into<PlanLine>) {
         self.lines.insert(0, line.into());
     }
 
     /// Adds a sentence to the remarks, or else to the last line.
-    pub fn add_sentence(&mut self, sentence: &str) {
+    pub(crate) fn add_sentence(&mut self, sentence: &str) {
         let sentence = format!(" {sentence}");
         match (&mut self.remarks, self.lines.last_mut()) {
             (Some(advice), _) | (None, Some(PlanLine::Advice(advice))) => advice.push(sentence),
@@ -80,7 +80,7 @@ impl PlanText {
     }
 
     /// Returns the lines and remarks that can contain a command.
-    pub fn advice_mut(&mut self) -> impl Iterator<Item = &mut Advice> {
+    pub(crate) fn advice_mut(&mut self) -> impl Iterator<Item = &mut Advice> {
         let lines = self.lines.iter_mut().filter_map(|line| match line {
             PlanLine::Advice(advice) => Some(advice),
             _ => None,

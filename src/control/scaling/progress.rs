@@ -73,7 +73,7 @@ impl Phase {
     }
 
     /// Returns the longest time that the phase may take.
-    pub fn deadline(self, timing: &Timing) -> Duration {
+    pub(crate) fn deadline(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 10,
             Self::Create => timing.create,
@@ -89,7 +89,7 @@ impl Phase {
     }
 
     /// Returns the usual duration of the phase, for a progress display.
-    pub fn expected(self, timing: &Timing) -> Duration {
+    pub(crate) fn expected(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 2,
             Self::Create => timing.step_poll,
@@ -134,12 +134,12 @@ impl Outcome {
         }
     }
 
-    pub fn message(&self) -> &Message {
+    pub(crate) fn message(&self) -> &Message {
         let (Self::Done(message) | Self::Refused(message) | Self::Failed(message)) = self;
         message
     }
 
-    pub fn message_mut(&mut self) -> &mut Message {
+    pub(crate) fn message_mut(&mut self) -> &mut Message {
         let (Self::Done(message) | Self::Refused(message) | Self::Failed(message)) = self;
         message
     }

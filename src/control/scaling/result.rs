@@ -280,37 +280,37 @@ pub struct OperationEnd {
     pub state: OperationState,
 
     /// Set if the operation has failed because the token is invalid or lacks a permission.
-    pub denial: Option<CloudError>,
-    pub errors: Vec<OperationError>,
+    pub(crate) denial: Option<CloudError>,
+    pub(crate) errors: Vec<OperationError>,
     /// Whether the outcome announces the verdict of a release.
-    pub has_judged: bool,
+    pub(crate) has_judged: bool,
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
-    pub has_kept_clone: bool,
+    pub(crate) has_kept_clone: bool,
     /// Whether the operation handed its clones over to free the lock, and not because they were slow.
-    pub was_preempted: bool,
+    pub(crate) was_preempted: bool,
     /// What the responses have shown, if the operation has read them.
-    pub server_errors: Option<ServerErrors>,
+    pub(crate) server_errors: Option<ServerErrors>,
 }
 
 impl OperationEnd {
     /// Returns true if the operation did not start, because other work went first.
-    pub fn was_locked_out(&self) -> bool {
+    pub(crate) fn was_locked_out(&self) -> bool {
         matches!(&self.errors[..], [OperationError::Refused(why)] if why.yields_to_other_work())
     }
 
     /// Returns true if a droplet has failed its health check or `clone.check`.
-    pub fn has_failed_check(&self) -> bool {
+    pub(crate) fn has_failed_check(&self) -> bool {
         self.errors.iter().any(|error| error.has_class(FailureClass::Health))
     }
 
     /// Returns true if nothing has gone wrong, but a person has taken back a removal.
-    pub fn was_taken_back(&self) -> bool {
+    pub(crate) fn was_taken_back(&self) -> bool {
         let is_put_back = |error| matches!(error, &OperationError::Outdated(Outdated::PutBack(_)));
         !self.errors.is_empty() && self.errors.iter().all(is_put_back)
     }
 
     /// Returns why the operation stopped, if what was confirmed or decided no longer applied.
-    pub fn outdated(&self) -> Option<&Outdated> {
+    pub(crate) fn outdated(&self) -> Option<&Outdated> {
         if let [OperationError::Outdated(why)] = &self.errors[..] { Some(why) } else { None }
     }
 }

@@ -8,20 +8,20 @@ use super::{ReversibleRemovals, WaitingResize};
 /// The default lets an operation run without any influence.
 #[derive(Clone, Default)]
 pub struct Steering {
-    pub resize: WaitingResize,
-    pub reversible: ReversibleRemovals,
-    pub urgent: UrgentChange,
+    pub(crate) resize: WaitingResize,
+    pub(crate) reversible: ReversibleRemovals,
+    pub(crate) urgent: UrgentChange,
     /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
-    pub unlocked: CancellationToken,
+    pub(crate) unlocked: CancellationToken,
 }
 
 impl Steering {
-    pub fn with_resize(resize: &WaitingResize) -> Self {
+    pub(crate) fn with_resize(resize: &WaitingResize) -> Self {
         Self { resize: resize.clone(), ..Self::default() }
     }
 
     /// Keeps what waits for any operation, and drops what belongs to the last one.
-    pub fn for_next_operation(&self) -> Self {
+    pub(crate) fn for_next_operation(&self) -> Self {
         Self { urgent: self.urgent.clone(), ..Self::with_resize(&self.resize) }
     }
 }

@@ -52,7 +52,7 @@ impl Verb {
 
 impl Kind {
     /// Returns the verb of an operation that does one thing to all of its droplets.
-    pub fn verb(self) -> Option<Verb> {
+    pub(crate) fn verb(self) -> Option<Verb> {
         Some(match self.whole() {
             Self::Up => Verb::ADD,
             Self::Down => Verb::REMOVE,

@@ -90,9 +90,9 @@ pub struct Builder<'a> {
     /// The certificate that a new load balancer gets.
     pub certificate_id: Option<String>,
     /// Called at the start of each stage.
-    pub on_stage: &'a dyn Fn(BuildStage),
+    pub(crate) on_stage: &'a dyn Fn(BuildStage),
     /// Whether to report a snapshot's progress regularly, as in [`super::SnapshotTaker::reminds`].
-    pub reminds: bool,
+    pub(crate) reminds: bool,
 }
 
 /// The parts of a build that take long, in order.

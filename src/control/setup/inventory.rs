@@ -17,7 +17,7 @@ pub struct Inventory {
     pub load_balancers: Vec<LoadBalancer>,
     /// All droplet snapshots, newest first.
     pub snapshots: Vec<Image>,
-    pub pool_members: Vec<DropletId>,
+    pub(crate) pool_members: Vec<DropletId>,
     /// When the account was read, by the server's clock.
     pub at: Timestamp,
 }
@@ -28,7 +28,7 @@ pub struct Configured {
     pub names: Vec<String>,
     /// The tag of each cluster, in the order of `names`.
     pub tags: Vec<String>,
-    pub prefixes: Vec<String>,
+    pub(crate) prefixes: Vec<String>,
 }
 
 impl Inventory {
@@ -69,7 +69,7 @@ impl Inventory {
     }
 
     /// Returns true if an Autoscale Pool created the droplet, and may destroy it.
-    pub fn is_in_pool(&self, droplet: &Droplet) -> bool {
+    pub(crate) fn is_in_pool(&self, droplet: &Droplet) -> bool {
         self.pool_members.contains(&droplet.id)
     }
 
@@ -78,7 +78,7 @@ impl Inventory {
     }
 
     /// Returns the snapshots of a droplet that are available in its region, newest first.
-    pub fn snapshots_of(&self, droplet: &Droplet) -> impl Iterator<Item = &Image> {
+    pub(crate) fn snapshots_of(&self, droplet: &Droplet) -> impl Iterator<Item = &Image> {
         let is_there =
             |image: &&Image| image.regions.is_empty() || image.regions.contains(&droplet.region);
         self.snapshots.iter().filter(|image| image.droplet == Some(droplet.id)).filter(is_there)
@@ -87,7 +87,7 @@ impl Inventory {
 
 impl Configured {
     /// Returns the name of the cluster that a droplet belongs to.
-    pub fn cluster_of(&self, droplet: &Droplet) -> Option<&str> {
+    pub(crate) fn cluster_of(&self, droplet: &Droplet) -> Option<&str> {
         self.tags
             .iter()
             .position(|tag| droplet.has_tag(tag))

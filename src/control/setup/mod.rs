@@ -19,19 +19,17 @@ mod steps;
 mod undo;
 
 pub(crate) use builder::BuildStage;
-pub use builder::Builder;
-pub use builder::{Cluster, SetupError};
+pub use builder::{Builder, Cluster, SetupError};
 pub(crate) use ceiling::Ceiling;
 pub(crate) use certificate::{
     CertificateError, WantedCertificate, named_certificate, obtain_certificate, propose_certificate,
 };
 pub(crate) use domain::{is_in_zone, parse_domain};
 pub use inventory::{Configured, Inventory};
-pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
-pub use snapshot::SNAPSHOT_TIME;
-pub(crate) use snapshot::{SnapshotRelease, SnapshotTaker};
-pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
-pub use steps::SetupStep;
+pub(crate) use proposal::{Candidate, Proposal, ProposalError, Wanted};
+pub use proposal::{Wishes, propose};
+pub(crate) use snapshot::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
+pub(crate) use steps::{SNAPSHOT_MONTHLY_PER_GB, SetupStep};
 pub(crate) use undo::{TagRemoval, UndoError};
 
 #[cfg(test)]

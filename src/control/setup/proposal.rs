@@ -26,11 +26,11 @@ pub struct Wishes {
     /// The load balancer, by name or id.
     pub load_balancer: Option<String>,
     /// Whether the cluster does without a load balancer.
-    pub is_without_load_balancer: bool,
+    pub(crate) is_without_load_balancer: bool,
     /// The port on which droplets answer HTTP.
-    pub port: Option<u16>,
+    pub(crate) port: Option<u16>,
     /// The path that the health check requests.
-    pub health_path: Option<String>,
+    pub(crate) health_path: Option<String>,
 }
 
 /// A resource that the cluster needs.
@@ -56,7 +56,7 @@ pub struct Proposal {
     /// The load balancer, if the cluster needs one.
     pub load_balancer: Wanted<LoadBalancer, NewLoadBalancer>,
     /// False for droplets that fetch their own work.
-    pub needs_load_balancer: bool,
+    pub(crate) needs_load_balancer: bool,
     /// The other droplets behind the load balancer, without those of Autoscale Pools.
     pub others: Vec<Droplet>,
 }

@@ -10,32 +10,30 @@ mod control_loop;
 mod controller;
 mod driver;
 
-pub(crate) use command::WaitingChange;
-pub use command::{Command, ConfirmedReplacement, DemoCommand};
-#[doc(hidden)]
-pub use control_loop::account::{AccountOverview, AccountSetup};
+pub use command::{Command, ConfirmedReplacement};
+pub(crate) use command::{DemoCommand, WaitingChange};
+pub use control_loop::account::AccountSetup;
 pub(crate) use control_loop::event::Topic;
 pub use control_loop::event::{Event, EventKind, Witness};
 pub(crate) use control_loop::expected::ExpectedCluster;
-pub use control_loop::outage::{Outage, Retry};
+pub(crate) use control_loop::outage::Outage;
 pub(crate) use control_loop::review::{Review, Reviews, start_reviews};
 pub(crate) use control_loop::shared_cache::{CacheStore, SharedCache};
 pub(crate) use control_loop::start::start_with_cache;
 pub use control_loop::start::{ClusterSetup, Handle, Setup, start};
 pub(crate) use control_loop::start_time::{StartTime, Workload};
+pub(crate) use control_loop::state::cluster_flag;
 pub use control_loop::state::{
-    AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
-    Quantity, cluster_flag,
+    AppState, ClusterState, ConnectionState, DropletDetail, PastMetrics, Quantity,
 };
 pub use controller::Controller;
 #[cfg(test)]
 pub(crate) use controller::evaluation::Decided;
 pub use controller::evaluation::Evaluation;
 pub use controller::presence::Autoscaling;
-#[doc(hidden)]
+pub(crate) use driver::DriverError;
 pub(crate) use driver::reboots::Damage;
 pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};
-#[doc(hidden)]
 pub use driver::replacement::Replacement;
-pub use driver::{Driver, DriverError, cancelled_by};
+pub use driver::{Driver, cancelled_by};

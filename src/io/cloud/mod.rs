@@ -20,19 +20,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 pub(crate) use certificates::{AccountCertificate, CertificateState, NewCertificate};
-pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
+pub(crate) use clock::ServerClock;
+pub use clock::{Clock, SystemClock, WrongClock};
 pub(crate) use consistent::ConsistentCloud;
 pub(crate) use error::set_token_advice;
 pub use error::{CloudError, CloudErrorKind};
-pub use recent_requests::{RecentRequests, SentRequest};
-pub use request::ApiRequest;
+pub(crate) use recent_requests::{RecentRequests, SentRequest};
+pub(crate) use request::ApiRequest;
 use tokio::time::{Instant, sleep};
-pub use types::{
-    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey,
-    TagSummary, Usage, Window,
-};
-#[doc(hidden)]
-pub use types::{DropletListing, RebootMethod};
+pub use types::{Account, ActionId, NewDroplet, NewLoadBalancer, RebootMethod, Usage, Window};
+pub(crate) use types::{ActionStatus, DropletAction, DropletListing, SshKey, TagSummary};
 
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -41,7 +38,7 @@ use crate::model::cluster::{
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs
 /// must not get them.
-pub const TOKEN_VARIABLES: [&str; 3] =
+pub(crate) const TOKEN_VARIABLES: [&str; 3] =
     ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
 
 /// How long tagging is retried while the API does not find a tag that was just created.

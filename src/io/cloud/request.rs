@@ -15,13 +15,13 @@ pub struct ApiRequest {
     pub method: Method,
     /// The parts of the path after `/v2`, not encoded. In a dry run, values that are not known yet
     /// are in angle brackets.
-    pub segments: Vec<String>,
+    pub(crate) segments: Vec<String>,
     pub query: Vec<(&'static str, String)>,
     pub body: Option<Value>,
     /// The scope that the token needs.
     pub scope: &'static str,
     /// Whether sending the request twice has the same effect as sending it once.
-    pub is_idempotent: bool,
+    pub(crate) is_idempotent: bool,
 }
 
 impl ApiRequest {
@@ -35,7 +35,7 @@ impl ApiRequest {
     }
 
     /// Creates or changes something.
-    pub fn post(segments: &[&str], scope: &'static str, body: Value) -> Self {
+    pub(crate) fn post(segments: &[&str], scope: &'static str, body: Value) -> Self {
         Self::new(Method::POST, segments, scope, Some(body))
     }
 
@@ -51,11 +51,11 @@ impl ApiRequest {
 
     /// Marks the request as one that must not be sent twice.
     #[must_use]
-    pub fn not_idempotent(self) -> Self {
+    pub(crate) fn not_idempotent(self) -> Self {
         Self { is_idempotent: false, ..self }
     }
 
-    pub fn is_for_metrics(&self) -> bool {
+    pub(crate) fn is_for_metrics(&self) -> bool {
         self.segments.first().is_some_and(|first| first == "monitoring")
     }
 }
@@ -134,15 +134,15 @@ impl ApiRequest {
         [Self::create_tag(tag), Self::tag_droplet(tag, droplet)]
     }
 
-    pub fn add_firewall_tag(firewall: &str, tag: &str) -> Self {
+    pub(crate) fn add_firewall_tag(firewall: &str, tag: &str) -> Self {
         Self::post(&["firewalls", firewall, "tags"], "firewall:update", json!({ "tags": [tag] }))
     }
 
-    pub fn remove_firewall_tag(firewall: &str, tag: &str) -> Self {
+    pub(crate) fn remove_firewall_tag(firewall: &str, tag: &str) -> Self {
         Self { method: Method::DELETE, ..Self::add_firewall_tag(firewall, tag) }
     }
 
-    pub fn assign_to_project(project: &str, droplet: impl Display) -> Self {
+    pub(crate) fn assign_to_project(project: &str, droplet: impl Display) -> Self {
         let body = json!({ "resources": [format!("do:droplet:{droplet}")] });
         Self::post(&["projects", project, "resources"], "project:update", body)
     }

@@ -8,7 +8,6 @@ use super::CloudError;
 use crate::model::cluster::{Droplet, DropletId};
 
 /// The droplets of an account, as far as they can be read.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct DropletListing {
     pub(crate) droplets: Vec<Droplet>,
@@ -55,7 +54,7 @@ pub struct NewDroplet {
 impl NewDroplet {
     /// Returns the body of the create request. Empty values are left out, since the API treats them
     /// differently from missing ones.
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let mut body = Map::new();
         let mut put = |key: &str, value: Value| body.insert(key.to_owned(), value);
         put("name", json!(self.name));
@@ -117,7 +116,7 @@ pub struct NewLoadBalancer {
 
 impl NewLoadBalancer {
     /// Returns the body of the create request.
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let Self { name, region, tag, port, health_path, .. } = self;
         let mut body = json!({
             "name": name, "region": region, "tag": tag,
@@ -151,7 +150,6 @@ impl NewLoadBalancer {
 pub struct ActionId(pub u64);
 
 /// The way in which a droplet is rebooted.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RebootMethod {
     /// Asks the operating system, which may ignore that.
@@ -189,7 +187,7 @@ pub struct DropletAction {
     pub kind: String,
     pub status: ActionStatus,
     pub started_at: Timestamp,
-    pub completed_at: Option<Timestamp>,
+    pub(crate) completed_at: Option<Timestamp>,
 }
 
 /// The account that the token belongs to.
@@ -253,7 +251,7 @@ impl Usage {
     }
 
     /// Returns true if less than a tenth of the hour's requests is left.
-    pub fn is_scarce(&self) -> bool {
+    pub(crate) fn is_scarce(&self) -> bool {
         u64::from(self.hour_left) * 10 < self.hour_limit.into()
     }
 }

@@ -48,7 +48,7 @@ pub struct CloneCall {
     /// How long to wait for the command.
     pub limit: Duration,
     /// Whether the command's output is kept.
-    pub has_output: bool,
+    pub(crate) has_output: bool,
     /// A mark by which [`super::Hooks::is_running`] can find the command on the droplet.
     pub mark: Option<Nonce>,
 }

@@ -29,7 +29,7 @@ pub struct HookCall {
     /// The timeout, after which the command is killed with its children.
     pub limit: Duration,
     /// Whether the command's output is read. Otherwise it is discarded.
-    pub has_output: bool,
+    pub(crate) has_output: bool,
 }
 
 /// The reason why a program did not succeed.
@@ -71,7 +71,7 @@ pub enum HookError {
 
 impl HookError {
     /// Returns true for connection failures, which say nothing about the command or the droplet.
-    pub fn is_of_connection(&self) -> bool {
+    pub(crate) fn is_of_connection(&self) -> bool {
         match self {
             Self::NoLogin(_) | Self::LoginPaused(_) | Self::ConnectionLost => true,
             Self::CannotRun(_) | Self::NotAllowed | Self::TimedOut | Self::Failed { .. } => false,

@@ -74,7 +74,7 @@ pub enum Anomaly {
 
 impl Anomaly {
     /// Returns true if something has failed or is about to, instead of being slow.
-    pub fn is_severe(&self) -> bool {
+    pub(crate) fn is_severe(&self) -> bool {
         matches!(self, Self::OomKill { .. } | Self::DiskFull(_) | Self::InodesUsed { .. })
     }
 }

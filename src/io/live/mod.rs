@@ -27,8 +27,9 @@ pub(crate) use programs::{ProgramTotal, sum_programs};
 pub(crate) use remote::{ProbeFailure, try_probe};
 pub use sample::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
-pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};
-pub use stored::StoredSample;
+pub(crate) use sampler::Sampler;
+pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate};
+pub(crate) use stored::StoredSample;
 pub(crate) use timeline::{KEPT_S, Silence, Timeline, Track};
 
 pub use crate::io::ssh::streams::MAX_STREAMS;

@@ -16,7 +16,7 @@ const CURRENT_S: i64 = 3;
 #[derive(Debug, Clone)]
 pub struct Track {
     /// The droplet as it was last seen.
-    pub member: Arc<Member>,
+    pub(crate) member: Arc<Member>,
     samples: VecDeque<LiveSample>,
     /// The seconds in which a process was killed for lack of memory. They are kept separately,
     /// because they are rare and are looked up every second.
@@ -83,7 +83,7 @@ impl Track {
     }
 
     /// Returns a value of exactly this second.
-    pub fn value(&self, gauge: Gauge, second: i64) -> Option<f64> {
+    pub(crate) fn value(&self, gauge: Gauge, second: i64) -> Option<f64> {
         self.before(second, 1).next()?.get(gauge)
     }
 
@@ -108,7 +108,7 @@ pub enum Silence {
 /// The samples of a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
-    pub tracks: BTreeMap<DropletId, Track>,
+    pub(crate) tracks: BTreeMap<DropletId, Track>,
     /// The second that is shown.
     pub second: i64,
     newest: i64,
@@ -162,12 +162,12 @@ impl Timeline {
         self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min()
     }
 
-    pub fn newest(&self) -> i64 {
+    pub(crate) fn newest(&self) -> i64 {
         self.newest
     }
 
     /// Returns true if newer samples than the shown ones exist.
-    pub fn is_past(&self) -> bool {
+    pub(crate) fn is_past(&self) -> bool {
         self.second < self.newest
     }
 
@@ -198,7 +198,7 @@ impl Timeline {
 
     /// Returns the highest value in each column of a chart that ends with the shown second. Columns
     /// are aligned to the clock, so that they keep their height while the chart moves.
-    pub fn peaks(
+    pub(crate) fn peaks(
         &self,
         count: u16,
         column_s: i64,

@@ -59,10 +59,10 @@ use crate::model::log_summary::fold;
 use crate::util::text::escape;
 
 /// The most droplets that are read at once.
-pub const MAX_DROPLETS: usize = crate::io::ssh::MAX_STREAMS;
+pub(crate) const MAX_DROPLETS: usize = crate::io::ssh::MAX_STREAMS;
 
 /// The most new lines of one droplet in a second.
-pub const MAX_LINES_PER_SECOND: usize = 1000;
+pub(crate) const MAX_LINES_PER_SECOND: usize = 1000;
 
 /// A description of which lines to read from each droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,7 +165,7 @@ impl LogSink {
         let _ = self.reports.send((Arc::clone(&self.origin), report)).await;
     }
 
-    pub async fn notify(&self, notice: LogNotice) {
+    pub(crate) async fn notify(&self, notice: LogNotice) {
         self.send(LogReport::Notice(notice)).await;
     }
 

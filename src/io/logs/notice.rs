@@ -35,7 +35,7 @@ pub enum LogNotice {
 
 impl LogNotice {
     /// Returns true if the log could not be read.
-    pub fn is_failure(&self) -> bool {
+    pub(crate) fn is_failure(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::JournalDenied | Self::Exited(1..))
     }
 }

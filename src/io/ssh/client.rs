@@ -15,7 +15,7 @@ pub struct Ssh {
     /// Which of a droplet's addresses is used.
     pub address: AddressChoice,
     /// The value of `XDG_RUNTIME_DIR`.
-    pub runtime_folder: Option<String>,
+    pub(crate) runtime_folder: Option<String>,
 }
 
 impl Default for Ssh {
@@ -26,7 +26,7 @@ impl Default for Ssh {
 
 impl Ssh {
     /// Returns the command that opens a shell. Blocks while `ssh` reads its configuration.
-    pub fn shell(&self, droplet: &Droplet) -> Result<Command, SshError> {
+    pub(crate) fn shell(&self, droplet: &Droplet) -> Result<Command, SshError> {
         check_running(droplet)?;
         let address = self.address_of(droplet)?;
         let folder = sockets::private_folder(self.runtime_folder.as_deref());

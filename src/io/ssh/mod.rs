@@ -20,13 +20,11 @@ pub(crate) mod streams;
 
 use std::time::Duration;
 
-pub use address::{AddressChoice, check_running};
-pub use client::Ssh;
+pub(crate) use address::{AddressChoice, check_running};
+pub(crate) use client::Ssh;
 pub(crate) use hooks::ConfiguredHooks;
-pub(crate) use output::MAX_KIB as MAX_LINE_KIB;
-pub use output::{Captured, LineReader};
-pub(crate) use process::{RemoteCommand, StartError};
-pub use process::{RemoteProcess, RemoteResult};
+pub(crate) use output::{Captured, LineReader, MAX_KIB as MAX_LINE_KIB};
+pub(crate) use process::{RemoteCommand, RemoteProcess, RemoteResult, StartError};
 pub(crate) use quote::join_for_any_shell;
 pub(crate) use retry::{LoginPauses, Purpose, Reconnect, retry_logins};
 pub(crate) use route::Routes;
@@ -35,7 +33,7 @@ pub(crate) use streams::{MAX_STREAMS, Streams};
 use crate::model::cluster::format_duration;
 
 /// The exit code of `ssh` if the connection failed. Others are those of the remote command.
-pub const SSH_FAILED: i32 = 255;
+pub(crate) const SSH_FAILED: i32 = 255;
 
 /// Why a command did not run on a droplet, or did not finish.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -30,7 +30,7 @@ use std::time::Duration;
 use access_log::AccessLog;
 use jiff::civil::Date;
 use jiff::tz::Offset;
-pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
+pub use options::{DateOrder, RequestUnit, TraceError, TraceOptions};
 use serde::{Serialize, Serializer};
 pub(crate) use source::TraceSource;
 use table::Separators;
@@ -57,7 +57,7 @@ pub struct Trace {
     /// How many columns were added up.
     pub columns: usize,
     /// Whether the file has dates, and whether their time zone is known.
-    pub zone: TraceZone,
+    pub(crate) zone: TraceZone,
 }
 
 /// What the numbers in a file count.
@@ -181,7 +181,7 @@ fn read_json_table(
 }
 
 /// Returns the median of the times between samples. `None` if there are fewer than two.
-pub fn usual_step(samples: &[Sample]) -> Option<Duration> {
+pub(crate) fn usual_step(samples: &[Sample]) -> Option<Duration> {
     let mut steps: Vec<Duration> =
         samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
     if steps.is_empty() {

@@ -22,7 +22,7 @@ pub struct TraceSource {
     droplets: Option<String>,
     filter: Option<RowFilter>,
     /// A column that may count requests, although each line was counted as one.
-    pub ignored_numbers: Option<String>,
+    pub(crate) ignored_numbers: Option<String>,
     /// How many cells were empty while another series had a number.
     pub(super) missing_numbers: usize,
     /// Whether the rows that were counted have titles above several columns, which no log has.
@@ -81,7 +81,7 @@ impl TraceSource {
 
     /// Says that the sum of the series may be too low. Such times are not left out, because a
     /// server that does not exist yet has empty cells too.
-    pub fn describe_missing_numbers(&self) -> Option<String> {
+    pub(crate) fn describe_missing_numbers(&self) -> Option<String> {
         if self.missing_numbers == 0 {
             return None;
         }
@@ -92,7 +92,7 @@ impl TraceSource {
     }
 
     /// Returns true if each line was counted as one request.
-    pub fn has_counted_lines(&self) -> bool {
+    pub(crate) fn has_counted_lines(&self) -> bool {
         self.values.is_empty()
     }
 }

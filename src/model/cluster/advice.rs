@@ -86,7 +86,7 @@ impl Advice {
 
     /// Appends another sentence, and ends the previous one if it lacks its full stop.
     #[must_use]
-    pub fn then_sentence(self, sentence: Self) -> Self {
+    pub(crate) fn then_sentence(self, sentence: Self) -> Self {
         let has_stop = matches!(self.0.last(), Some(Part::Words(words)) if words.ends_with('.'));
         self.then(if has_stop { " " } else { ". " }).then(sentence)
     }
@@ -113,7 +113,7 @@ impl Advice {
     }
 
     /// Returns the words before the alternative, and the remedy of that alternative.
-    pub fn split_alternative(&self) -> Option<(Self, &Remedy)> {
+    pub(crate) fn split_alternative(&self) -> Option<(Self, &Remedy)> {
         for (index, part) in self.0.iter().enumerate() {
             if let Part::Alternative { remedy, .. } = part {
                 return Some((Self(self.0[..index].to_vec()), remedy));
@@ -124,13 +124,13 @@ impl Advice {
 
     /// Capitalizes the first word. The advice must not start with a remedy, whose verb is unknown.
     #[must_use]
-    pub fn capitalized(self) -> Self {
+    pub(crate) fn capitalized(self) -> Self {
         self.map_start(capitalize)
     }
 
     /// Starts a sentence. A name at its beginning stays as it is.
     #[must_use]
-    pub fn into_sentence(self, observation: Option<&Observation>) -> Self {
+    pub(crate) fn into_sentence(self, observation: Option<&Observation>) -> Self {
         self.map_start(|start| start_sentence(start, observation))
     }
 
@@ -148,13 +148,13 @@ impl Advice {
 
     /// Removes control and invisible characters.
     #[must_use]
-    pub fn cleaned(self) -> Self {
+    pub(crate) fn cleaned(self) -> Self {
         self.map_words(|words| clean(words).into_owned())
     }
 
     /// Changes all text that may come from elsewhere. The remedies become commands.
     #[must_use]
-    pub fn map_words(self, change: impl Fn(&str) -> String) -> Self {
+    pub(crate) fn map_words(self, change: impl Fn(&str) -> String) -> Self {
         self.in_shell().map(|mut part| {
             match &mut part {
                 Part::Words(words) => *words = change(words),
@@ -171,7 +171,7 @@ impl Advice {
         Self(self.0.into_iter().map(change).collect())
     }
 
-    pub fn first_remedy(&self) -> Option<&Remedy> {
+    pub(crate) fn first_remedy(&self) -> Option<&Remedy> {
         self.0.iter().find_map(|part| match part {
             Part::Name(remedy) | Part::Run(remedy) | Part::Alternative { remedy, .. } => {
                 Some(remedy)
@@ -186,13 +186,13 @@ impl Advice {
 
     /// Turns the remedies into commands, so that the interface shows no keys for them.
     #[must_use]
-    pub fn in_shell(self) -> Self {
+    pub(crate) fn in_shell(self) -> Self {
         self.instruct(|_| None)
     }
 
     /// Words each remedy with its instruction. One that has none becomes a command.
     #[must_use]
-    pub fn instruct(self, instruct: impl Fn(&Remedy) -> Option<Instruction>) -> Self {
+    pub(crate) fn instruct(self, instruct: impl Fn(&Remedy) -> Option<Instruction>) -> Self {
         let mut text = Self::default();
         for part in self.0 {
             let (Part::Name(remedy) | Part::Run(remedy) | Part::Alternative { remedy, .. }) = &part
@@ -216,7 +216,7 @@ impl Advice {
 
     /// Gives each command and remedy the flags that it lacks.
     #[must_use]
-    pub fn with_flags(self, flags: &CommandFlags) -> Self {
+    pub(crate) fn with_flags(self, flags: &CommandFlags) -> Self {
         self.in_shell().map(|part| match part {
             Part::Command(command) => Part::Command(command.with_flags(flags)),
             other => other,
@@ -225,7 +225,10 @@ impl Advice {
 
     /// Names a variable in place of each setting for which `variable_of` returns one.
     #[must_use]
-    pub fn with_variables<'a>(self, variable_of: impl Fn(&Setting) -> Option<&'a str>) -> Self {
+    pub(crate) fn with_variables<'a>(
+        self,
+        variable_of: impl Fn(&Setting) -> Option<&'a str>,
+    ) -> Self {
         self.map(|part| {
             let Part::Setting(setting) = &part else { return part };
             match (variable_of(setting), &setting.value) {
@@ -238,7 +241,7 @@ impl Advice {
 
     /// Shortens each list of exactly these names.
     #[must_use]
-    pub fn with_short_list_of(self, all: &[&str]) -> Self {
+    pub(crate) fn with_short_list_of(self, all: &[&str]) -> Self {
         self.map(|part| match part {
             Part::Names(names) if names == all => Part::Words(short_list(all, |name| *name)),
             other => other,
@@ -263,7 +266,7 @@ impl Advice {
     }
 
     /// Returns the value for the field `message` of a line of the log, which adds the flags.
-    pub fn for_log(&self) -> Box<dyn Error> {
+    pub(crate) fn for_log(&self) -> Box<dyn Error> {
         Box::new(LoggedAdvice(self.clone()))
     }
 }
@@ -289,17 +292,17 @@ impl Setting {
     }
 
     #[must_use]
-    pub fn with_value(self, value: impl fmt::Display) -> Self {
+    pub(crate) fn with_value(self, value: impl fmt::Display) -> Self {
         Self { value: Some(value.to_string()), ..self }
     }
 
     #[must_use]
-    pub fn with_text(self, value: impl fmt::Display) -> Self {
+    pub(crate) fn with_text(self, value: impl fmt::Display) -> Self {
         self.with_value(format_args!("\"{value}\""))
     }
 
     #[must_use]
-    pub fn of_cluster(self, cluster: &str) -> Self {
+    pub(crate) fn of_cluster(self, cluster: &str) -> Self {
         Self { cluster: Some(cluster.to_owned()), ..self }
     }
 

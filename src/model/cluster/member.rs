@@ -65,7 +65,7 @@ impl Member {
 
     /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it
     /// cannot even be deleted.
-    pub fn is_being_created(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_being_created(&self, now: Timestamp) -> bool {
         let is_new = self.droplet.status == DropletStatus::New;
         is_new
             && self.stage().is_pending()
@@ -79,7 +79,7 @@ impl Member {
 
     /// Returns true while an operation adds or removes it. An interrupted operation leaves it like
     /// this.
-    pub fn is_unfinished(&self) -> bool {
+    pub(crate) fn is_unfinished(&self) -> bool {
         !self.stage().is_settled()
     }
 
@@ -122,7 +122,7 @@ impl Member {
 
     /// Its health as far as that can be current: the last result for a droplet that is off is
     /// outdated.
-    pub fn health_now(&self) -> Health {
+    pub(crate) fn health_now(&self) -> Health {
         if self.is_off() && self.health == Health::Healthy { Health::Unknown } else { self.health }
     }
 }

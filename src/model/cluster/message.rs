@@ -26,14 +26,14 @@ impl Message {
 
     /// Adds any number of sentences, each of which starts with the full stop of the previous one.
     #[must_use]
-    pub fn with_remarks(mut self, remarks: impl Into<Advice>) -> Self {
+    pub(crate) fn with_remarks(mut self, remarks: impl Into<Advice>) -> Self {
         self.remarks.push(remarks);
         self
     }
 
     /// Continues the last sentence with another message, after a semicolon.
     #[must_use]
-    pub fn and_clause(mut self, next: Self) -> Self {
+    pub(crate) fn and_clause(mut self, next: Self) -> Self {
         let Self { headline, remarks } = next;
         let last = if self.remarks.is_empty() { &mut self.headline } else { &mut self.remarks };
         last.push("; ");
@@ -43,7 +43,7 @@ impl Message {
 
     /// Puts words before the first sentence.
     #[must_use]
-    pub fn after(self, start: impl Into<Advice>) -> Self {
+    pub(crate) fn after(self, start: impl Into<Advice>) -> Self {
         Self { headline: start.into().then(self.headline), ..self }
     }
 
@@ -54,7 +54,7 @@ impl Message {
 
     /// Returns what follows the headline and its full stop, with a space before it and its own full
     /// stop. It is empty if there is only a headline.
-    pub fn after_headline(&self) -> String {
+    pub(crate) fn after_headline(&self) -> String {
         let remarks = self.remarks.plain();
         let sentences = remarks.strip_prefix('.');
         sentences.map(|sentences| format!("{sentences}.")).unwrap_or_default()

@@ -117,7 +117,7 @@ pub struct Observation {
 
 impl Observation {
     /// The number of droplets in one response of the API.
-    pub const DROPLETS_PER_REQUEST: usize = 200;
+    pub(crate) const DROPLETS_PER_REQUEST: usize = 200;
 
     /// Returns the interval between refreshes. The list of a large cluster takes several requests,
     /// so that it is refreshed less often than `usual`: as if each request took seven seconds, but
@@ -185,7 +185,7 @@ impl Observation {
     }
 
     /// The number of members that dropscale did not create.
-    pub fn count_guests(&self) -> usize {
+    pub(crate) fn count_guests(&self) -> usize {
         self.members.iter().filter(|member| member.role == Role::Guest).count()
     }
 
@@ -203,12 +203,15 @@ impl Observation {
     }
 
     /// Returns true if the cluster has a load balancer that counts requests and responses.
-    pub fn counts_responses(&self) -> bool {
+    pub(crate) fn counts_responses(&self) -> bool {
         self.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
     }
 
     /// Returns the load balancer, or why there is none.
-    pub fn require_load_balancer(&self, spec: &ClusterSpec) -> Result<&LoadBalancer, Problem> {
+    pub(crate) fn require_load_balancer(
+        &self,
+        spec: &ClusterSpec,
+    ) -> Result<&LoadBalancer, Problem> {
         if !spec.has_load_balancer() && self.load_balancer.is_none() {
             return Err(Problem::WithoutLoadBalancer);
         }
@@ -233,7 +236,7 @@ impl Observation {
     }
 
     /// Returns the snapshot, or why there is none.
-    pub fn require_snapshot(&self, spec: &ClusterSpec) -> Result<&Image, Problem> {
+    pub(crate) fn require_snapshot(&self, spec: &ClusterSpec) -> Result<&Image, Problem> {
         let missing = Problem::NoSnapshot { name: spec.snapshot.clone(), closest: None };
         let is_same =
             |p: &Problem| matches!(p, Problem::NoSnapshot { .. } | Problem::SnapshotsUnread { .. });
@@ -322,14 +325,14 @@ impl Observation {
     }
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.
-    pub fn mass_failure_without(&self, id: DropletId) -> Option<MassFailure> {
+    pub(crate) fn mass_failure_without(&self, id: DropletId) -> Option<MassFailure> {
         let others = self.members.iter().filter(|member| member.droplet.id != id);
         self.mass_failure().or_else(|| MassFailure::find(others, self.load_balancer.as_ref()))
     }
 
     /// Returns true if enough droplets serve without this one. The last healthy droplet always has
     /// to stay.
-    pub fn can_spare(&self, id: DropletId, min: usize) -> bool {
+    pub(crate) fn can_spare(&self, id: DropletId, min: usize) -> bool {
         self.can_spare_all(&BTreeSet::from([id]), min)
     }
 
@@ -342,7 +345,7 @@ impl Observation {
     }
 
     /// Returns true if enough droplets serve without these ones.
-    pub fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
+    pub(crate) fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
         let is_healthy = |member: &Member| member.health == Health::Healthy;
         // A new droplet whose health is not known yet may not respond. Without any results, all are
         // taken for healthy.
@@ -355,7 +358,7 @@ impl Observation {
     }
 
     /// Returns true if clones leave the load balancer by losing the cluster's tag.
-    pub fn leaves_by_tag(&self, spec: &ClusterSpec) -> bool {
+    pub(crate) fn leaves_by_tag(&self, spec: &ClusterSpec) -> bool {
         self.load_balancer.as_ref().is_some_and(|balancer| balancer.selects(&spec.tag))
     }
 
@@ -429,7 +432,7 @@ impl Observation {
     }
 
     /// The locks that have not expired, oldest first.
-    pub fn live_locks(&self) -> impl Iterator<Item = &Lock> {
+    pub(crate) fn live_locks(&self) -> impl Iterator<Item = &Lock> {
         self.locks.iter().filter(|lock| !lock.is_expired(self.at))
     }
 
@@ -440,7 +443,7 @@ impl Observation {
     }
 
     /// The time of the last scaling. Markers dated in the future are ignored.
-    pub fn last_scaled_at(&self) -> Option<Timestamp> {
+    pub(crate) fn last_scaled_at(&self) -> Option<Timestamp> {
         self.markers
             .iter()
             .filter(|marker| !marker.is_in_future(self.at))
@@ -469,7 +472,7 @@ impl Observation {
     }
 
     /// The limits that a person has set for a while, if they apply now.
-    pub fn temporary_limits(&self) -> Option<&TemporaryLimits> {
+    pub(crate) fn temporary_limits(&self) -> Option<&TemporaryLimits> {
         self.limits.last().filter(|limits| limits.until > self.at)
     }
 
@@ -535,7 +538,7 @@ impl Observation {
     }
 
     /// The price of a new clone, if it is known.
-    pub fn clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
+    pub(crate) fn clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
         match self.clone_size(spec) {
             Some(slug) => self.size(slug)?.price,
             None => self.base_member()?.droplet.size.price,
@@ -544,7 +547,7 @@ impl Observation {
 
     /// The highest price of a new clone, since only a fallback size may be available. `None` if a
     /// price is unknown.
-    pub fn highest_clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
+    pub(crate) fn highest_clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
         self.highest_price(self.clone_price(spec), &spec.clone.fallback_sizes)
     }
 
@@ -555,7 +558,7 @@ impl Observation {
         prices?.into_iter().max_by(|a, b| a.monthly.total_cmp(&b.monthly))
     }
 
-    pub fn cost(&self) -> Cost {
+    pub(crate) fn cost(&self) -> Cost {
         Cost::sum(self.members.iter().map(|member| member.droplet.size.price))
     }
 }

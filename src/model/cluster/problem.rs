@@ -89,7 +89,7 @@ pub enum Problem {
 }
 
 impl Problem {
-    pub fn what(&self) -> String {
+    pub(crate) fn what(&self) -> String {
         match self {
             Self::UnusedTag { tag } => format!("no droplet has the tag {tag:?}"),
             Self::NoBaseDroplet { name, tag } => {
@@ -234,7 +234,7 @@ impl Problem {
     }
 
     /// Returns true if the configuration names something that does not exist.
-    pub fn is_misconfiguration(&self) -> bool {
+    pub(crate) fn is_misconfiguration(&self) -> bool {
         matches!(
             self,
             Self::UnusedTag { .. }

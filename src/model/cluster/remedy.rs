@@ -57,7 +57,7 @@ impl Remedy {
         }
     }
 
-    pub fn in_shell(&self) -> ShellCommand {
+    pub(crate) fn in_shell(&self) -> ShellCommand {
         match self {
             Self::SummarizeLogs => dropscale("logs --summary"),
             Self::ShowPrograms => dropscale("top"),
@@ -85,5 +85,5 @@ pub struct Instruction {
     pub verb: &'static str,
     pub input: String,
     /// What follows the input, such as the droplet that has to be selected.
-    pub remark: String,
+    pub(crate) remark: String,
 }

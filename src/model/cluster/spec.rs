@@ -84,7 +84,7 @@ impl ClusterSpec {
     }
 
     /// Returns true if this droplet has the name or id of the base droplet.
-    pub fn is_base(&self, droplet: &Droplet) -> bool {
+    pub(crate) fn is_base(&self, droplet: &Droplet) -> bool {
         droplet.name == self.base_droplet || droplet.id.to_string() == self.base_droplet
     }
 }
@@ -212,7 +212,7 @@ impl Timing {
 
     /// The longest time until a droplet is known to pass the health check. The newest result can be
     /// almost two steps old.
-    pub fn health_known(&self) -> Duration {
+    pub(crate) fn health_known(&self) -> Duration {
         self.health + self.metrics_step * 2
     }
 

@@ -22,7 +22,7 @@ pub struct Reading {
 
 impl Reading {
     /// Returns the age of the newest sample.
-    pub fn age(&self, now: Timestamp) -> Duration {
+    pub(crate) fn age(&self, now: Timestamp) -> Duration {
         elapsed(self.at, now)
     }
 }

@@ -128,7 +128,7 @@ impl Finding {
     }
 
     /// Returns true if the droplet is billed although it gets no traffic.
-    pub fn is_wasted(&self) -> bool {
+    pub(crate) fn is_wasted(&self) -> bool {
         matches!(
             self.kind,
             FindingKind::PartlyCreated

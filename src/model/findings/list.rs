@@ -35,7 +35,7 @@ pub(crate) struct ProblemSources<'a> {
 }
 
 impl ProblemList {
-    pub fn new(sources: ProblemSources<'_>) -> Self {
+    pub(crate) fn new(sources: ProblemSources<'_>) -> Self {
         let ProblemSources { evidence, diagnosis, decision, cause, .. } = sources;
         let Evidence { observation, spec, policy, .. } = evidence;
         let load = LoadText { diagnosis, decision, cause: cause.as_ref().map(|it| it.kind) };
@@ -55,7 +55,7 @@ impl ProblemList {
     }
 
     /// Returns the list for droplets that are not evaluated, such as a group that is only watched.
-    pub fn without_evaluation(findings: &[Finding], notices: Vec<Notice>) -> Self {
+    pub(crate) fn without_evaluation(findings: &[Finding], notices: Vec<Notice>) -> Self {
         Self::assemble(findings, notices, Insight::default())
     }
 
@@ -78,30 +78,33 @@ impl ProblemList {
     }
 
     /// Adds the problems of certificates, which are read apart from the control loop.
-    pub fn with_certificates(mut self, certificates: &[Notice]) -> Self {
+    pub(crate) fn with_certificates(mut self, certificates: &[Notice]) -> Self {
         self.problems.extend_from_slice(certificates);
         self.problems.sort_by_key(position);
         self
     }
 
-    pub fn without(mut self, kind: NoticeKind) -> Self {
+    pub(crate) fn without(mut self, kind: NoticeKind) -> Self {
         self.problems.retain(|problem| problem.kind != kind);
         self
     }
 
     /// Returns the list with only the findings that `is_kept` accepts, grouped again.
-    pub fn with_only(&self, is_kept: impl Fn(&Finding) -> bool) -> Self {
+    pub(crate) fn with_only(&self, is_kept: impl Fn(&Finding) -> bool) -> Self {
         self.with_findings(self.findings().filter(|finding| is_kept(finding)))
     }
 
     /// Returns the list with other findings in place of its own.
-    pub fn with_findings<'a>(&self, findings: impl IntoIterator<Item = &'a Finding>) -> Self {
+    pub(crate) fn with_findings<'a>(
+        &self,
+        findings: impl IntoIterator<Item = &'a Finding>,
+    ) -> Self {
         let others = self.iter().filter(|it| it.findings.is_empty() && !it.is_cause());
         Self::assemble(findings, others.cloned().collect(), self.insight.clone())
     }
 
     /// Returns the list for a screen whose headline has the share of requests that fail.
-    pub fn without_error_share(mut self) -> Self {
+    pub(crate) fn without_error_share(mut self) -> Self {
         for problem in &mut self.problems {
             if let Some(FindingKind::ServerErrors { released, .. }) = problem.finding_kind() {
                 problem.what = advise!("Requests fail{}", after_release(released.as_deref()));
@@ -120,23 +123,26 @@ impl ProblemList {
 
     /// Describes findings in the words of this list, with one notice for all droplets that have the
     /// same one.
-    pub fn describe<'a>(&self, findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Notice> {
+    pub(crate) fn describe<'a>(
+        &self,
+        findings: impl IntoIterator<Item = &'a Finding>,
+    ) -> Vec<Notice> {
         group_findings(findings).iter().map(|group| self.insight.describe(group)).collect()
     }
 
-    pub fn cause(&self) -> Option<&LikelyCause> {
+    pub(crate) fn cause(&self) -> Option<&LikelyCause> {
         self.insight.cause.as_ref()
     }
 
-    pub fn are_errors_unanswered(&self) -> bool {
+    pub(crate) fn are_errors_unanswered(&self) -> bool {
         self.insight.are_errors_unanswered
     }
 
-    pub fn are_errors_diluted(&self) -> bool {
+    pub(crate) fn are_errors_diluted(&self) -> bool {
         self.insight.are_errors_diluted
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Notice> + Clone {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Notice> + Clone {
         self.problems.iter()
     }
 
@@ -144,7 +150,7 @@ impl ProblemList {
         self.iter().flat_map(|problem| &problem.findings)
     }
 
-    pub fn has_error(&self) -> bool {
+    pub(crate) fn has_error(&self) -> bool {
         self.iter().any(|problem| problem.level == Level::Error)
     }
 
@@ -155,7 +161,7 @@ impl ProblemList {
     }
 
     /// Returns the documents of `status`. `complete` adds flags to the commands in a text.
-    pub fn to_json(&self, complete: impl Fn(&Advice) -> String) -> Vec<Value> {
+    pub(crate) fn to_json(&self, complete: impl Fn(&Advice) -> String) -> Vec<Value> {
         let mut documents = Vec::new();
         for problem in self.iter() {
             for finding in &problem.findings {

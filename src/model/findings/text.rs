@@ -81,7 +81,7 @@ impl FindingGroup<'_> {
         self.what().then(": ").then(solution)
     }
 
-    pub fn what(&self) -> Advice {
+    pub(crate) fn what(&self) -> Advice {
         let words = match &self.first().kind {
             FindingKind::Problem(problem) => problem.what(),
             FindingKind::Release(found) => return found.what(),

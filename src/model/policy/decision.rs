@@ -73,13 +73,13 @@ pub struct Projected {
     /// The expected mean.
     pub value: f64,
     /// Whether the mean is so close to the scale-up threshold that the removal would soon be undone.
-    pub too_busy: bool,
+    pub(crate) too_busy: bool,
 }
 
 /// How many droplets a metric needs to stay at its target.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Need {
-    pub metric: Metric,
+    pub(crate) metric: Metric,
     pub target: f64,
     /// The mean of the metric in the newest sample.
     pub value: f64,
@@ -95,17 +95,17 @@ pub struct Need {
     /// The number of droplets needed now. 0 if the metric does not matter for it.
     pub droplets: usize,
     /// The most droplets that were needed recently. Scaling down stops there.
-    pub recent: usize,
+    pub(crate) recent: usize,
     /// The time of the sample that needed `recent` droplets.
-    pub recent_at: Timestamp,
+    pub(crate) recent_at: Timestamp,
     /// False if droplets did not send their data.
-    pub is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 impl Need {
     /// Returns the value below which the metric must stay until a droplet is removed. `None` if the
     /// number of droplets can be calculated instead.
-    pub fn calm_below(&self) -> Option<f64> {
+    pub(crate) fn calm_below(&self) -> Option<f64> {
         crate::model::policy::rule::stepwise::calm_below(self.metric, self.target)
     }
 

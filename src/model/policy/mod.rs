@@ -22,7 +22,8 @@ mod thresholds;
 mod warning;
 mod words;
 
-pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
+pub use decision::{Decision, Reason, ScalingAction};
+pub(crate) use decision::{Need, Projected, Rule, Vote};
 pub(crate) use evidence::assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, ErrorReport, Fit,
     Harm, Hold, HoldCause, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, Recurrence, RecurringErrors,
@@ -37,15 +38,15 @@ pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};
 pub use refusal::{Holder, NotChanged, NotReleased, NotRemovable, Refusal};
 pub use rule::decide::decide;
 pub(crate) use rule::decide::decide_after;
-pub(crate) use rule::forecast::capped_cpu_targets;
-pub use rule::forecast::{FORECAST_RANGE, Forecast, forecast};
+pub use rule::forecast::{FORECAST_RANGE, Forecast};
+pub(crate) use rule::forecast::{capped_cpu_targets, forecast};
 pub use rule::surge::Surge;
 pub use rule::target;
 pub(crate) use rule::unknown_source::has_load_just_fallen;
-pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
-pub use thresholds::{
-    ForecastMode, Policy, ReleasePolicy, ScalingMode, SnapshotRetention, Thresholds,
-};
+pub(crate) use schedule::Schedule;
+pub use schedule::{Limits, ScheduleEntry, SchedulePeriod};
+pub(crate) use thresholds::ReleasePolicy;
+pub use thresholds::{ForecastMode, Policy, ScalingMode, SnapshotRetention, Thresholds};
 pub(crate) use warning::{Strain, Warning, WarningKind, Warnings};
 pub(crate) use words::capacity::{format_estimate, format_rate, format_requests};
 pub(crate) use words::explain::{Explanation, NAME_WIDTH, first_fitting};

@@ -407,12 +407,12 @@ impl ToAdvice for NotReleased {
 
 impl Refusal {
     /// Returns true if a removal is refused because the cluster needs the clone.
-    pub fn needs_clone(&self) -> bool {
+    pub(crate) fn needs_clone(&self) -> bool {
         matches!(self, Self::AtMinimum { .. } | Self::MassFailure(_))
     }
 
     /// Returns true if the cluster cannot grow until a user does something.
-    pub fn needs_attention(&self) -> bool {
+    pub(crate) fn needs_attention(&self) -> bool {
         self.is_lack_of_room()
             || matches!(self, Self::Incomplete { .. } | Self::SnapshotElsewhere { .. })
     }
@@ -551,7 +551,7 @@ impl Refusal {
     }
 
     /// Returns the refusal that follows from the flags the program was started with.
-    pub fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
+    pub(crate) fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
         if dry_run { Some(Self::DryRun) } else { read_only.then_some(Self::ReadOnly) }
     }
 
@@ -609,7 +609,7 @@ impl Refusal {
     }
 
     /// The refusal while another controller holds this lock.
-    pub fn of_lock(lock: &Lock, now: Timestamp) -> Self {
+    pub(crate) fn of_lock(lock: &Lock, now: Timestamp) -> Self {
         let expires_in = Lock::LEASE.saturating_sub(elapsed(lock.at, now));
         Self::Locked(Holder { host: lock.host.clone(), expires_in })
     }

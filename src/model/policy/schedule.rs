@@ -21,7 +21,7 @@ pub struct Limits {
 /// Limits by day and time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schedule {
-    pub time_zone: TimeZone,
+    pub(crate) time_zone: TimeZone,
     /// The entries, in any order.
     pub entries: Vec<ScheduleEntry>,
 }
@@ -119,7 +119,7 @@ impl Policy {
     }
 
     /// Returns all limits of the configuration, whenever they apply.
-    pub fn all_limits(&self) -> impl Iterator<Item = Limits> {
+    pub(crate) fn all_limits(&self) -> impl Iterator<Item = Limits> {
         let usual = self.usual_limits();
         let scheduled =
             self.schedule.entries.iter().map(move |entry| Self::limits_with(entry, usual));
@@ -186,7 +186,7 @@ impl Policy {
     }
 
     /// Returns the next limits of the cluster, and when they start.
-    pub fn next_limits(&self, observation: &Observation) -> Option<(ZonedDateTime, Limits)> {
+    pub(crate) fn next_limits(&self, observation: &Observation) -> Option<(ZonedDateTime, Limits)> {
         let now = observation.at;
         let temporary = observation.temporary_limits();
 

@@ -105,9 +105,9 @@ pub struct ReleasePolicy {
     /// `None` if it is off.
     pub error_rise: Option<f64>,
     /// The percentage of server errors at which a version is rejected, unless it halves them.
-    pub max_errors: Option<f64>,
+    pub(crate) max_errors: Option<f64>,
     /// By how many percentage points the new droplets' client errors may rise.
-    pub client_error_rise: Option<f64>,
+    pub(crate) client_error_rise: Option<f64>,
     /// By which factor response times may rise.
     pub slowdown: Option<f64>,
     /// How many requests the canary must answer for its version to count as checked.
@@ -197,7 +197,7 @@ impl Policy {
     }
 
     /// The metrics that decisions depend on: those with a target, or else those with a threshold.
-    pub fn metrics(&self) -> impl Iterator<Item = Metric> {
+    pub(crate) fn metrics(&self) -> impl Iterator<Item = Metric> {
         let has_threshold = |metric: &Metric| {
             self.scale_up.contains_key(metric) || self.scale_down.contains_key(metric)
         };

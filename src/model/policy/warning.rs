@@ -10,9 +10,9 @@ use crate::model::cluster::{Advice, ToAdvice, advise};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     kind: WarningKind,
-    pub claim: Advice,
+    pub(crate) claim: Advice,
     /// The measurements that follow the claim, after a colon.
-    pub figures: Option<String>,
+    pub(crate) figures: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

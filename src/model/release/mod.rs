@@ -32,18 +32,16 @@ pub(crate) use progress::{
     droplet_names,
 };
 pub use request::Deployment;
-#[doc(hidden)]
 pub use request::named_rollback::{NamedRollback, NoRollback};
 pub(crate) use request::{NOT_TAKEN, ReleaseStart};
 pub(crate) use rollout::{Rollout, is_replaceable};
-#[doc(hidden)]
 pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unused_snapshots};
+pub use step::NextStep;
 pub(crate) use step::base_problem::BaseProblem;
 pub(crate) use step::base_retirement::RetirementObstacle;
 pub use step::blockage::Blockage;
-pub(crate) use step::next_step;
 pub(crate) use step::pace::{LoadWait, PacedStep, next_paced_step};
-pub use step::{NextStep, StepAction, Waiting};
+pub(crate) use step::{StepAction, Waiting, next_step};
 pub(crate) use verdict::baseline::usual_errors_below;
 pub(crate) use verdict::blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};

@@ -79,29 +79,29 @@ impl Story {
         self.next_id += 1;
     }
 
-    pub fn fine(self, samples: usize, rate: f64) -> Self {
+    pub(crate) fn fine(self, samples: usize, rate: f64) -> Self {
         self.with_samples(samples, rate, 0.0, 100.0)
     }
 
     /// Adds samples in which requests wait in a queue, and `error_share` of them fail.
-    pub fn overloaded(self, samples: usize, rate: f64, error_share: f64) -> Self {
+    pub(crate) fn overloaded(self, samples: usize, rate: f64, error_share: f64) -> Self {
         self.with_samples(samples, rate, error_share, 5000.0)
     }
 
     /// Adds samples in which `error_share` of the requests fail at once, at a low CPU usage.
-    pub fn stalled(mut self, samples: usize, rate: f64, error_share: f64) -> Self {
+    pub(crate) fn stalled(mut self, samples: usize, rate: f64, error_share: f64) -> Self {
         let usual = self.cpu_per_request;
         self.cpu_per_request *= 0.3;
         Self { cpu_per_request: usual, ..self.with_samples(samples, rate, error_share, 100.0) }
     }
 
     /// From the next sample on, this share of the errors are unanswered requests.
-    pub fn unanswered(mut self, share: f64) -> Self {
+    pub(crate) fn unanswered(mut self, share: f64) -> Self {
         self.unanswered_shares.push(Sample { at: self.observation.at, value: share });
         self
     }
 
-    pub fn with_samples(
+    pub(crate) fn with_samples(
         mut self,
         samples: usize,
         rate: f64,
@@ -148,7 +148,7 @@ impl Story {
         self.observation.history.push(sample);
     }
 
-    pub fn scaled_to(mut self, to: usize, motive: Motive) -> Self {
+    pub(crate) fn scaled_to(mut self, to: usize, motive: Motive) -> Self {
         let from = self.observation.members.len();
         let record = ScalingRecord::new(self.observation.at, (from, to), motive.into(), "test");
         self.observation.members.truncate(to);
@@ -161,33 +161,33 @@ impl Story {
 
     /// Asserts that autoscaling wants this many droplets, and scales to that count.
     #[track_caller]
-    pub fn scales_to(self, droplets: usize) -> Self {
+    pub(crate) fn scales_to(self, droplets: usize) -> Self {
         assert_eq!(self.desired(), droplets, "{}", self.cause());
         let motive = self.diagnosis().motive(&self.decision(), None);
         self.scaled_to(droplets, motive)
     }
 
     /// Lets a droplet fail its health check from the next sample on.
-    pub fn with_failing(mut self, index: usize) -> Self {
+    pub(crate) fn with_failing(mut self, index: usize) -> Self {
         let member = &mut self.observation.members[index];
         member.health = Health::Unhealthy;
         member.failing_since = Some(self.observation.at - DELAY + STEP);
         self
     }
 
-    pub fn with_stored(mut self, limit: &LearnedLimit) -> Self {
+    pub(crate) fn with_stored(mut self, limit: &LearnedLimit) -> Self {
         self.observation.members[0].droplet.tags.push(limit.tag("web"));
         self
     }
 
     /// Keeps nothing but the droplets and their tags.
-    pub fn without_samples(mut self) -> Self {
+    pub(crate) fn without_samples(mut self) -> Self {
         self.observation.responses = Some(Vec::new());
         self.observation.history.clear();
         self
     }
 
-    pub fn diagnosis(&self) -> LoadDiagnosis {
+    pub(crate) fn diagnosis(&self) -> LoadDiagnosis {
         let past = Past {
             droplets: &self.usages,
             records: &self.records,
@@ -201,15 +201,15 @@ impl Story {
         decide_after(&self.diagnosis(), &self.observation, &self.spec, &self.policy)
     }
 
-    pub fn desired(&self) -> usize {
+    pub(crate) fn desired(&self) -> usize {
         self.decision().desired
     }
 
-    pub fn cause(&self) -> String {
+    pub(crate) fn cause(&self) -> String {
         self.with_text(|text| text.explain(Some(&self.observation)).cause).plain()
     }
 
-    pub fn limit(&self) -> Option<LearnedLimit> {
+    pub(crate) fn limit(&self) -> Option<LearnedLimit> {
         self.diagnosis().learned_limit().cloned()
     }
 

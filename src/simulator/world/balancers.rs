@@ -12,7 +12,7 @@ impl World {
         &self.balancers
     }
 
-    pub fn balancer(&self, id: &str) -> Result<&Balancer, ApiError> {
+    pub(crate) fn balancer(&self, id: &str) -> Result<&Balancer, ApiError> {
         self.balancers.iter().find(|balancer| balancer.id == id).ok_or_else(ApiError::not_found)
     }
 

@@ -15,11 +15,11 @@ const LIFETIME_MS: i64 = 90 * 86_400_000;
 pub struct Certificate {
     pub id: String,
     pub name: String,
-    pub domains: Vec<String>,
+    pub(crate) domains: Vec<String>,
     /// Whether the certificate is from Let's Encrypt.
-    pub is_managed: bool,
-    pub issued_at_ms: i64,
-    pub expires_at_ms: i64,
+    pub(crate) is_managed: bool,
+    pub(crate) issued_at_ms: i64,
+    pub(crate) expires_at_ms: i64,
 }
 
 /// The settings of a load balancer that concern HTTPS.
@@ -27,7 +27,7 @@ pub struct Certificate {
 pub struct TlsSettings {
     pub certificate_id: Option<String>,
     pub redirects_http: bool,
-    pub disables_dns_records: bool,
+    pub(crate) disables_dns_records: bool,
 }
 
 #[derive(Default)]
@@ -39,24 +39,20 @@ pub(super) struct Tls {
 }
 
 impl World {
-    #[doc(hidden)]
     pub fn certificates(&self) -> &[Certificate] {
         &self.tls.certificates
     }
 
     /// Returns the domains that got an A record for a load balancer.
-    #[doc(hidden)]
     pub fn moved_domains(&self) -> &[String] {
         &self.tls.moved_domains
     }
 
-    #[doc(hidden)]
     pub fn tls_settings(&self, balancer: &str) -> TlsSettings {
         self.tls.settings.get(balancer).cloned().unwrap_or_default()
     }
 
     /// Adds a certificate without the API. One without domains counts as uploaded.
-    #[doc(hidden)]
     pub fn add_certificate(
         &mut self,
         name: &str,

@@ -47,7 +47,7 @@ impl World {
     }
 
     /// Returns the time whose state lists show, in milliseconds since 1970.
-    pub fn listed_ms(&self) -> i64 {
+    pub(crate) fn listed_ms(&self) -> i64 {
         self.now_ms - ms(self.scenario.consistency.list_lag)
     }
 
@@ -58,7 +58,7 @@ impl World {
 
     /// Returns true if the API can find a droplet. New ones are missing for
     /// `consistency.droplet_found_after`.
-    pub fn is_visible(&self, droplet: &Droplet) -> bool {
+    pub(crate) fn is_visible(&self, droplet: &Droplet) -> bool {
         self.now_ms - droplet.created_at_ms >= ms(self.scenario.consistency.droplet_found_after)
     }
 
@@ -189,7 +189,7 @@ impl World {
         boot_ms
     }
 
-    pub fn assign_to_project(&mut self, project: &str, id: u64) -> Result<(), ApiError> {
+    pub(crate) fn assign_to_project(&mut self, project: &str, id: u64) -> Result<(), ApiError> {
         if ![PROJECT, DEFAULT_PROJECT].contains(&project) {
             return Err(ApiError::not_found());
         }
@@ -199,7 +199,7 @@ impl World {
         Ok(())
     }
 
-    pub fn pool_members(&self) -> Vec<u64> {
+    pub(crate) fn pool_members(&self) -> Vec<u64> {
         self.droplets()
             .filter(|droplet| droplet.tags.contains(POOL_TAG))
             .map(|droplet| droplet.id)

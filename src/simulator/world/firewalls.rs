@@ -41,7 +41,7 @@ impl World {
     }
 
     /// Lets a firewall select a tag, which must have existed for `consistency.tag_usable_after`.
-    pub fn add_firewall_tag(&mut self, id: &str, tag: &str) -> Result<(), ApiError> {
+    pub(crate) fn add_firewall_tag(&mut self, id: &str, tag: &str) -> Result<(), ApiError> {
         let is_usable = self.is_tag_usable(tag);
         let firewall = self.firewall_mut(id)?;
         if !is_usable {
@@ -57,7 +57,7 @@ impl World {
         Ok(())
     }
 
-    pub fn remove_firewall_tag(&mut self, id: &str, tag: &str) -> Result<(), ApiError> {
+    pub(crate) fn remove_firewall_tag(&mut self, id: &str, tag: &str) -> Result<(), ApiError> {
         self.firewall_mut(id)?.tags.retain(|selected| selected != tag);
         Ok(())
     }

@@ -23,7 +23,6 @@ pub enum Flaw {
 }
 
 /// What all droplets were installed from. Their snapshots inherit its distribution.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BaseImage {

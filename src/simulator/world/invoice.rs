@@ -49,16 +49,16 @@ impl FormerDroplet {
 pub struct Charge {
     pub droplet: Option<u64>,
     /// The UUID of a load balancer.
-    pub uuid: Option<String>,
-    pub description: String,
+    pub(crate) uuid: Option<String>,
+    pub(crate) description: String,
     /// The price in US dollars.
-    pub amount: f64,
+    pub(crate) amount: f64,
     /// How many hours the resource existed in the billed period.
     pub hours: f64,
     /// The start of the charge, in milliseconds since 1970.
-    pub from_ms: i64,
+    pub(crate) from_ms: i64,
     /// The end of the charge, in milliseconds since 1970.
-    pub until_ms: i64,
+    pub(crate) until_ms: i64,
 }
 
 /// The invoice of a month that has ended.
@@ -127,7 +127,7 @@ impl BilledResource {
 
 impl World {
     /// Returns the invoice for the current month.
-    pub fn invoice(&self) -> Vec<Charge> {
+    pub(crate) fn invoice(&self) -> Vec<Charge> {
         let month_start_ms = month_start_ms(self.now_ms);
         self.charges(month_start_ms, (self.now_ms.div_euclid(DAY_MS) * DAY_MS).max(month_start_ms))
     }

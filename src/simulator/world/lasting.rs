@@ -76,13 +76,11 @@ impl LastingFaults {
 }
 
 impl World {
-    #[doc(hidden)]
     pub fn start_lasting_fault(&mut self, fault: LastingFault) {
         self.lasting.faults.push(fault);
     }
 
     /// Ends all lasting faults. The actions that hang finish at once.
-    #[doc(hidden)]
     pub fn end_lasting_faults(&mut self) {
         let now_ms = self.now_ms;
         for id in std::mem::take(&mut self.lasting).hanging {
@@ -102,13 +100,11 @@ impl World {
     }
 
     /// Returns the droplets whose creation, shutdown or power-on hangs.
-    #[doc(hidden)]
     pub fn hanging_droplets(&self) -> &[u64] {
         &self.lasting.hanging
     }
 
     /// Returns the error that a call gets because of a lasting fault.
-    #[doc(hidden)]
     pub fn lasting_error(&self, call: &Call) -> Option<ApiError> {
         self.lasting.faults.iter().find_map(|fault| self.error_of(fault, call))
     }
@@ -142,7 +138,6 @@ impl World {
 
     /// Gives the first droplets the action that has created them, from which a client can learn how
     /// long creations take. Call it before the first request.
-    #[doc(hidden)]
     pub fn add_past_creations(&mut self) {
         let duration_ms = ms(self.scenario.boot.time);
         let ids: Vec<u64> = self.droplets.keys().copied().collect();

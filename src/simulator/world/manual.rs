@@ -18,7 +18,6 @@ impl World {
     }
 
     /// Changes how late samples and the results of health checks arrive.
-    #[doc(hidden)]
     pub fn set_metrics_lag(&mut self, lag: std::time::Duration) {
         std::sync::Arc::make_mut(&mut self.scenario).metrics.lag = lag;
     }
@@ -29,13 +28,11 @@ impl World {
     }
 
     /// Lets many requests fail while the droplets wait for the database, or ends that.
-    #[doc(hidden)]
     pub fn stall_database(&mut self, is_stalled: bool) {
         self.is_database_stalled = is_stalled;
     }
 
     /// Lets a crawler send most of the requests, or ends that.
-    #[doc(hidden)]
     pub fn set_crawler(&mut self, has_crawler: bool) {
         self.has_crawler = has_crawler;
     }
@@ -80,7 +77,6 @@ impl World {
         self.images.retain(|image| image.id != id);
     }
 
-    #[doc(hidden)]
     pub fn rename_snapshot(&mut self, id: u64, name: &str) {
         if let Some(image) = self.images.iter_mut().find(|image| image.id == id) {
             name.clone_into(&mut image.name);
@@ -129,7 +125,6 @@ impl World {
     }
 
     /// Makes a droplet answer with errors although it passes its health check, or ends that.
-    #[doc(hidden)]
     pub fn set_errors(&mut self, id: u64, answers_errors: bool) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             droplet.answers_errors = answers_errors;
@@ -137,7 +132,6 @@ impl World {
     }
 
     /// Like [`Self::set_errors`], for a share of the requests from 0 to 1.
-    #[doc(hidden)]
     pub fn set_error_share(&mut self, id: u64, share: f64) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             droplet.error_share = share;
@@ -150,7 +144,6 @@ impl World {
     }
 
     /// Installs a version on a droplet, so that its later snapshots have the same flaw.
-    #[doc(hidden)]
     pub fn install(&mut self, id: u64, flaw: Flaw) {
         self.installed.insert(id, flaw);
         self.set_errors(id, flaw == Flaw::Errors);
@@ -158,7 +151,6 @@ impl World {
     }
 
     /// Rebuilds a droplet from a snapshot at once. It keeps its id and its tags.
-    #[doc(hidden)]
     pub fn rebuild(&mut self, id: u64, image: u64) {
         let flaw = self.images.iter().find(|known| known.id == image).map(|image| image.flaw);
         if let Some(droplet) = self.droplets.get_mut(&id) {

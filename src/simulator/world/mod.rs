@@ -172,7 +172,7 @@ impl World {
     }
 
     /// Returns how the recorded traffic of the scenario was understood, if it has any.
-    pub fn trace_summary(&self) -> Option<&str> {
+    pub(crate) fn trace_summary(&self) -> Option<&str> {
         self.workload.recording.as_ref().map(|recording| recording.summary.as_str())
     }
 
@@ -181,7 +181,6 @@ impl World {
         self.limits.total
     }
 
-    #[doc(hidden)]
     pub fn totals(&self) -> Totals {
         self.totals
     }

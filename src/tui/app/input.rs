@@ -15,7 +15,6 @@ pub(super) const UNFROZEN: &str = "The display is no longer frozen";
 
 impl App {
     /// Handles input. Returns what the event loop has to do.
-    #[doc(hidden)]
     pub fn handle_input(&mut self, event: &Event) -> Vec<Task> {
         self.update_time();
         match event {
@@ -39,8 +38,7 @@ impl App {
     }
 
     /// Returns true if a frame has to be drawn before the next key is handled.
-    #[doc(hidden)]
-    pub fn take_frame_request(&mut self) -> bool {
+    pub(crate) fn take_frame_request(&mut self) -> bool {
         self.overlay.as_mut().is_some_and(|overlay| overlay.take_frame_request())
     }
 

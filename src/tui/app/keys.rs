@@ -109,7 +109,6 @@ impl App {
     }
 
     /// Returns each key that the headline advises, with its droplet. The most urgent comes first.
-    #[doc(hidden)]
     pub fn advised_keys(&self) -> Vec<(String, Option<DropletId>)> {
         let context = self.page_context();
         let keys = self.read_headline().keys.into_iter();

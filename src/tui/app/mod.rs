@@ -207,13 +207,12 @@ impl App {
     }
 
     /// Sets the configuration, so that advice can name the file and line of a setting.
-    #[doc(hidden)]
     pub fn set_config(&mut self, config: Option<Arc<Config>>) {
         self.shared.config = config;
     }
 
     /// Uses changed options from now on.
-    pub fn set_options(&mut self, options: Options) {
+    pub(crate) fn set_options(&mut self, options: Options) {
         if options.columns != self.shared.options.columns {
             self.shared.settings.columns.clone_from(&options.columns);
         }
@@ -243,7 +242,6 @@ impl App {
     }
 
     /// Shows the latest state, unless the display is paused. Returns true if the screen may change.
-    #[doc(hidden)]
     pub fn show_state(&mut self, state: Arc<AppState>) -> bool {
         let before = mem::replace(&mut self.latest, state);
         if before.generation == self.latest.generation {
@@ -273,7 +271,6 @@ impl App {
     }
 
     /// Freezes the clock that times dialogs and messages.
-    #[doc(hidden)]
     pub fn stop_time_at(&mut self, at: Instant) {
         self.shared.stopwatch = Stopwatch::StoppedAt(at);
     }
@@ -301,7 +298,7 @@ impl App {
     }
 
     /// Returns the longest time until something on the screen may change by itself.
-    pub fn redraw_after(&self) -> Duration {
+    pub(crate) fn redraw_after(&self) -> Duration {
         let is_counting = !self.shared.is_paused
             && self.shared.state.clusters.iter().any(ClusterState::is_operating);
         let interval = Duration::from_secs(if is_counting || self.reads_logs { 1 } else { 5 });
@@ -311,7 +308,6 @@ impl App {
     }
 
     /// Returns what the event loop has to do.
-    #[doc(hidden)]
     pub fn drain_tasks(&mut self) -> Vec<Task> {
         self.inspect_droplet();
         self.report_shown();

@@ -13,13 +13,11 @@ pub(super) struct Present(pub Option<Live>);
 
 impl App {
     /// Says that [`Self::set_past`] will be called.
-    #[doc(hidden)]
     pub fn expect_past(&mut self) {
         self.shared.expects_past = true;
     }
 
     /// Shows a newer state of the recording.
-    #[doc(hidden)]
     pub fn set_past(&mut self, past: RecordedPast) {
         self.unshown_past = Some(past);
         self.show_newest_past();

@@ -86,7 +86,7 @@ impl App {
     }
 
     /// Shows a short message.
-    pub fn toast(&mut self, level: Level, text: impl Into<String>) {
+    pub(crate) fn toast(&mut self, level: Level, text: impl Into<String>) {
         self.add_toast(level, text.into(), false, None);
     }
 

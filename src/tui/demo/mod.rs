@@ -23,7 +23,7 @@ const MAX_STEPS: i32 = 13;
 /// The snapshots that the demo can release.
 #[derive(Debug, Clone, Default)]
 pub struct DemoVersions {
-    pub working: Vec<Image>,
+    pub(crate) working: Vec<Image>,
     /// The snapshots whose version fails.
     pub broken: Vec<Image>,
 }

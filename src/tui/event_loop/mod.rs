@@ -57,7 +57,7 @@ pub struct Closed {
     /// The last state that the interface has seen.
     pub state: Arc<AppState>,
     /// The commands that have not reached the control loop.
-    pub dropped: Vec<Command>,
+    pub(crate) dropped: Vec<Command>,
 }
 
 pub struct TerminalSettings {

@@ -89,12 +89,12 @@ impl Appearance {
     }
 
     /// Returns true if it is worth asking the terminal for its background.
-    pub fn follows_background(&self) -> bool {
+    pub(crate) fn follows_background(&self) -> bool {
         self.theme(Some(Background::Dark)) != self.theme(Some(Background::Light))
     }
 
     /// Returns the theme as this terminal can show it. `reported` is its answer, if it gave one.
-    pub fn theme(&self, reported: Option<Background>) -> Theme {
+    pub(crate) fn theme(&self, reported: Option<Background>) -> Theme {
         match self.choice {
             ThemeChoice::BuiltIn(_, named) if self.is_reduced => REDUCED.on(named.or(reported)),
             ThemeChoice::BuiltIn(palettes, named) => {

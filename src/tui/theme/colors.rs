@@ -16,7 +16,7 @@ pub enum Background {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Palettes {
     pub unknown: Theme,
-    pub dark: Theme,
+    pub(crate) dark: Theme,
     pub light: Theme,
 }
 

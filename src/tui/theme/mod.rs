@@ -46,7 +46,7 @@ impl Colors {
     }
 
     /// Detects the supported colours from the environment, and ignores `NO_COLOR`.
-    pub fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
+    pub(crate) fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
         const NONE: [&str; 6] = ["dumb", "vt52", "vt100", "vt102", "vt220", "wy60"];
 
         let term = variable("TERM").unwrap_or_default();
@@ -198,7 +198,7 @@ impl Theme {
     }
 
     /// Returns the style of a number.
-    pub fn zone(&self, zone: Zone) -> Style {
+    pub(crate) fn zone(&self, zone: Zone) -> Style {
         match zone {
             Zone::Calm => self.calm,
             Zone::Near => self.warning,

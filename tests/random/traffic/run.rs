@@ -207,8 +207,8 @@ impl Stage {
     async fn run_timer(&self) {
         let cache = Arc::new(Mutex::new(Arc::default()));
         loop {
-            let requests = Arc::clone(&cache.lock().unwrap());
-            let known = CachedMetrics { requests, ..CachedMetrics::default() };
+            let mut known = CachedMetrics::default();
+            known.requests = Arc::clone(&cache.lock().unwrap());
             let cache = Arc::clone(&cache);
             let save = move |known: CachedMetrics| *cache.lock().unwrap() = known.requests;
             let mut controller = self.controller().with_cache(known, Arc::new(save));

@@ -40,7 +40,7 @@ pub struct Cli {
     pub command: Option<CliCommand>,
     /// The options that every command accepts.
     #[command(flatten)]
-    pub global: Global,
+    pub(crate) global: Global,
 }
 
 /// The commands. `help` says in which order they are shown.

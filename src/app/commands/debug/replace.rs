@@ -26,10 +26,10 @@ pub struct ReplaceArgs {
     pub name: String,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
     #[arg(long)]
-    pub interrupt_jobs: bool,
+    pub(crate) interrupt_jobs: bool,
 }
 
 pub async fn run(args: &ReplaceArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

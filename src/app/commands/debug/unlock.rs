@@ -20,7 +20,7 @@ use crate::model::policy::Refusal;
 pub struct UnlockArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 /// Releases the lock after confirmation. A running operation renews its lock, so `--yes` is not

@@ -47,7 +47,7 @@ pub struct BacktestArgs {
     pub trace: Option<PathBuf>,
     /// How to read the file.
     #[command(flatten)]
-    pub trace_options: TraceOptions,
+    pub(crate) trace_options: TraceOptions,
     /// Requests per second that keep one droplet fully busy [default: measured]
     #[arg(long, value_name = "NUMBER", value_parser = positive)]
     pub capacity: Option<f64>,

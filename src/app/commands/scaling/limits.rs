@@ -42,7 +42,7 @@ pub struct LimitsArgs {
     pub end: bool,
     /// Erase the limit that autoscaling has learned, on every machine
     #[arg(long, conflicts_with_all = ["min", "max", "until", "end"])]
-    pub forget: bool,
+    pub(crate) forget: bool,
 }
 
 pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

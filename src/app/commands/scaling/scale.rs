@@ -36,7 +36,7 @@ const MAX_WAITS: u32 = 2;
 pub struct UpArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Clone, Default, Args)]
@@ -45,10 +45,10 @@ pub struct DownArgs {
     pub name: Option<String>,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
     #[arg(long)]
-    pub interrupt_jobs: bool,
+    pub(crate) interrupt_jobs: bool,
 }
 
 impl DownArgs {
@@ -64,7 +64,7 @@ pub struct DropletArgs {
     pub name: String,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -77,7 +77,7 @@ pub struct AttachArgs {
     pub all: bool,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -87,10 +87,10 @@ pub struct ScaleArgs {
     pub droplets: DropletCount,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Remove a queue worker without `clone.drain`, although it may have jobs. --yes does not confirm that
     #[arg(long)]
-    pub interrupt_jobs: bool,
+    pub(crate) interrupt_jobs: bool,
 }
 
 /// A number of droplets, or a change of it.

@@ -30,7 +30,7 @@ pub struct AdoptArgs {
     pub names: Vec<String>,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 struct Adoption<'a> {

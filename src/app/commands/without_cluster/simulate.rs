@@ -19,7 +19,7 @@ use crate::simulator::{Scenario, ScenarioError, SharedWorld, http};
 pub struct SimulateArgs {
     /// Port on 127.0.0.1 [default: any free port]
     #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)]
-    pub port: u16,
+    pub(crate) port: u16,
     /// Name of a scenario, or a scenario file
     #[arg(long, value_name = "NAME|FILE", default_value = "demo")]
     pub scenario: String,

@@ -29,7 +29,7 @@ const POOL_EVENTS_PER_REQUEST: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     /// The name of the part, in the plural, such as "GPU droplets".
-    pub part: &'static str,
+    pub(crate) part: &'static str,
     /// The error of the request, or `None` after a timeout.
     pub error: Option<CloudError>,
 }

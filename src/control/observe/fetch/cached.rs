@@ -40,20 +40,20 @@ impl CacheOwner {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct CachedMetrics {
     /// `None` if the cache is empty, so that there is nothing to check.
-    pub owner: Option<CacheOwner>,
+    pub(crate) owner: Option<CacheOwner>,
     /// The requests that the forecast needs, as far as they have been read.
     pub requests: Arc<Series>,
     /// Up to this time, the API has no other samples of requests.
     pub complete_until: Option<Timestamp>,
     /// The metrics that are only displayed.
-    pub shown: Vec<CachedSeries>,
+    pub(crate) shown: Vec<CachedSeries>,
     /// Data that only `status` reuses. A command that changes something fetches it again.
-    pub status: Option<CachedStatus>,
+    pub(crate) status: Option<CachedStatus>,
 }
 
 impl CachedMetrics {
     /// Returns when a series was last read from the API.
-    pub fn last_fetch(&self) -> Option<Timestamp> {
+    pub(crate) fn last_fetch(&self) -> Option<Timestamp> {
         let mut times: Vec<Timestamp> = self.shown.iter().map(|series| series.fetched_at).collect();
         if let Some(status) = &self.status {
             times.extend(status.series.iter().map(|series| series.fetched_at));
@@ -63,7 +63,7 @@ impl CachedMetrics {
     }
 
     /// Drops the requests. Those read without a forecast cover too short a time for a later one.
-    pub fn forget_requests(&mut self) {
+    pub(crate) fn forget_requests(&mut self) {
         self.requests = Arc::default();
         self.complete_until = None;
     }

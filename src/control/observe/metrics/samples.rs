@@ -308,7 +308,7 @@ impl Samples {
     }
 
     /// Increases whenever samples change.
-    pub fn revision(&self) -> u64 {
+    pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
 

@@ -152,7 +152,7 @@ impl Observer {
     }
 
     /// Reads the responses of the last steps. There are none unless the load balancer reads HTTP.
-    pub async fn read_responses(
+    pub(crate) async fn read_responses(
         &self,
         observation: &Observation,
         steps: u32,
@@ -188,7 +188,9 @@ impl Observer {
     }
 
     /// Like [`Self::read_with_health`], but says whether only the health checks have failed.
-    pub fn read_with_health_or_cause(&mut self) -> BoxFuture<'_, Result<Observation, ReadError>> {
+    pub(crate) fn read_with_health_or_cause(
+        &mut self,
+    ) -> BoxFuture<'_, Result<Observation, ReadError>> {
         Box::pin(async move {
             let CanaryReading { observation, canary_error } = self.read_with_canary().await?;
             match canary_error {
@@ -200,7 +202,7 @@ impl Observer {
 
     /// Like [`Self::read_with_health`], but a failure of the metrics is only a problem of the
     /// observation.
-    pub async fn read_with_health_if_possible(&mut self) -> Result<Observation, CloudError> {
+    pub(crate) async fn read_with_health_if_possible(&mut self) -> Result<Observation, CloudError> {
         let error = match self.read_with_health().await {
             Err(error) if error.is_transient() => error,
             read => return read,
@@ -211,7 +213,7 @@ impl Observer {
     }
 
     /// Like [`Self::read`], with current health checks if a new clone depends on them.
-    pub async fn read_for_arrivals(&mut self) -> Result<Observation, CloudError> {
+    pub(crate) async fn read_for_arrivals(&mut self) -> Result<Observation, CloudError> {
         let observation = self.read().await?;
         let mut pending = observation.members.iter().filter(|member| member.is_pending());
         if pending.any(|clone| clone.droplet.unconfirmed_until().is_some()) {

@@ -20,7 +20,7 @@ mod swap;
 mod up;
 
 pub use down::removal_requests;
-pub use recover::{has_unfinished, unfinished_clones};
+pub use recover::has_unfinished;
 pub(crate) use retry::{Retry, Wish};
 pub use roll::RollingTask;
 pub use up::{first_tags, new_droplet};

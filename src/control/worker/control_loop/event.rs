@@ -473,7 +473,7 @@ impl Serialize for Event {
 impl ClusterState {
     /// Returns all events, the newest first. What others did, and what happened before the first
     /// refresh, is known from the scaling records and from the load balancer.
-    pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
+    pub(crate) fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
         let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
 
         for record in self.log.iter().filter(|record| !self.was_operating(record.at)) {
@@ -497,7 +497,7 @@ impl ClusterState {
 
     /// Returns true if an event is about a problem that still exists, or about the running
     /// operation.
-    pub fn is_ongoing(&self, event: &Event) -> bool {
+    pub(crate) fn is_ongoing(&self, event: &Event) -> bool {
         match &event.kind {
             EventKind::Finding { droplet, level, .. } => {
                 // Texts cannot be compared, because they contain times. An event without a droplet

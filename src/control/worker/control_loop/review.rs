@@ -22,10 +22,10 @@ pub type Reviews = Arc<BTreeMap<String, Review>>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Review {
-    pub certificates: Vec<Notice>,
-    pub has_sticky_sessions: bool,
+    pub(crate) certificates: Vec<Notice>,
+    pub(crate) has_sticky_sessions: bool,
     /// What uses each snapshot. Only read if `release.keep_snapshots` is set.
-    pub snapshots: Option<Result<SnapshotUses, SnapshotUsesError>>,
+    pub(crate) snapshots: Option<Result<SnapshotUses, SnapshotUsesError>>,
 }
 
 #[derive(Default)]

@@ -71,7 +71,7 @@ impl AppState {
     }
 
     /// Returns the reason why nothing may be changed, if there is one.
-    pub fn refusal(&self) -> Option<Refusal> {
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
         Refusal::from_flags(self.read_only, self.dry_run)
     }
 }
@@ -82,7 +82,7 @@ pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
     /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
     /// planned or run.
-    pub group: Option<Arc<Group>>,
+    pub(crate) group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now, and with the schedule of those to come.
     pub policy: Arc<Policy>,
     /// Whether autoscaling is on.
@@ -99,7 +99,7 @@ pub struct ClusterState {
     /// The scaling records of all machines, the newest last.
     pub log: Arc<Vec<ScalingRecord>>,
     /// What the cluster costs this month. Only known for a cluster that someone looks at.
-    pub bill: Option<Bill>,
+    pub(crate) bill: Option<Bill>,
     /// Details of the droplet that was inspected last.
     pub detail: Option<Arc<DropletDetail>>,
     /// The time of the next refresh, by the server's clock.
@@ -471,7 +471,7 @@ impl DropletDetail {
         }
     }
 
-    pub fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
+    pub(crate) fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
         self.series
             .iter()
             .filter(move |group| group.quantity == quantity)

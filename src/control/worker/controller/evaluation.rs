@@ -18,8 +18,8 @@ use crate::model::policy::{
 #[derive(Debug, Clone)]
 pub struct Evaluation {
     pub observation: Arc<Observation>,
-    pub diagnosis: Arc<LoadDiagnosis>,
-    pub assessment: Arc<Assessment>,
+    pub(crate) diagnosis: Arc<LoadDiagnosis>,
+    pub(crate) assessment: Arc<Assessment>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
     /// Everything that is wrong, with its likely cause.
@@ -29,7 +29,7 @@ pub struct Evaluation {
     /// The share of each step's server errors that are unanswered requests.
     pub unanswered_shares: Arc<Series>,
     /// The ruler is calculated on first use, because its marks take dozens of decisions.
-    pub ruler: Arc<OnceLock<Option<Ruler>>>,
+    pub(crate) ruler: Arc<OnceLock<Option<Ruler>>>,
 }
 
 /// A cluster that has been read and decided on.
@@ -90,7 +90,7 @@ impl Evaluation {
         }
     }
 
-    pub fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
+    pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 

@@ -169,7 +169,7 @@ impl Controller {
     }
 
     /// Looks up the ids of load balancer and snapshot again in the next evaluation.
-    pub fn clear_name_cache(&mut self) {
+    pub(crate) fn clear_name_cache(&mut self) {
         self.observer.clear_name_cache();
     }
 
@@ -392,7 +392,7 @@ impl Controller {
     }
 
     /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
-    pub async fn clean_up(&mut self, observation: &Observation) {
+    pub(crate) async fn clean_up(&mut self, observation: &Observation) {
         if observation.require_known_tags().is_err() || upkeep::must_wait(observation, &self.spec) {
             return;
         }

@@ -40,7 +40,7 @@ pub struct OperationRunner {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub nonces: Nonces,
-    pub observer: Observer,
+    pub(crate) observer: Observer,
     pub journal: Journal,
 }
 
@@ -58,7 +58,12 @@ impl OperationRunner {
     }
 
     /// Records a confirmed change that will not start.
-    pub fn record_cancellation(&self, kind: Kind, droplet: Option<&Droplet>, why: Cancellation) {
+    pub(crate) fn record_cancellation(
+        &self,
+        kind: Kind,
+        droplet: Option<&Droplet>,
+        why: Cancellation,
+    ) {
         let why = match why {
             Cancellation::Exit => "dropscale exited",
             Cancellation::Withdrawn => "it was withdrawn",
@@ -76,7 +81,7 @@ impl OperationRunner {
     }
 
     /// Records why a command of several operations has failed between or after them.
-    pub fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &Advice) {
+    pub(crate) fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &Advice) {
         let outcome = Outcome::Failed(advise!("stopped: {}", why).into());
         self.journal.record_end(kind, droplet, &(self.nonces)(), &outcome);
     }

@@ -8,7 +8,10 @@ use crate::model::cluster::DropletId;
 
 impl Driver<'_> {
     /// Follows the clones that an addition has left on their way, and gives it their result.
-    pub async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), DriverError> {
+    pub(crate) async fn finish_addition(
+        &mut self,
+        state: &mut OperationState,
+    ) -> Result<(), DriverError> {
         let clones = state.on_their_way();
         if clones.is_empty() {
             return Ok(());
@@ -22,7 +25,7 @@ impl Driver<'_> {
     }
 
     /// Follows the clones of earlier additions. If one of them fails, that is only reported.
-    pub async fn finish_earlier_additions(
+    pub(crate) async fn finish_earlier_additions(
         &mut self,
         clones: Vec<DropletId>,
     ) -> Result<(), DriverError> {

@@ -96,7 +96,7 @@ pub struct Driver<'a> {
     /// How the last operation has ended. Lists may still show its lock.
     pub last_end: Option<OperationEnd>,
     /// What the responses have shown after the last step that was followed by a read of them.
-    pub server_errors: Option<ServerErrors>,
+    pub(crate) server_errors: Option<ServerErrors>,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,

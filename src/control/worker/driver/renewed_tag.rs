@@ -60,7 +60,7 @@ pub(crate) struct RenewedTag {
 
 impl Driver<'_> {
     /// Returns a reservation that is not written yet.
-    pub async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
+    pub(crate) async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
         let observation = loop {
             if let Some(observation) = self.read_droplets().await? {
                 break observation;

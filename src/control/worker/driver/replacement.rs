@@ -32,7 +32,7 @@ pub struct Replacement {
     /// The clone that is replaced.
     pub droplet: Droplet,
     /// Whether the confirmed plan removes the old clone before the new one is added.
-    pub may_remove_first: bool,
+    pub(crate) may_remove_first: bool,
     /// Whether a person has confirmed the deletion although `detach` has protected the clone.
     pub may_end_protection: bool,
     /// Whether the confirmed plan adds no clone.
@@ -43,7 +43,7 @@ pub struct Replacement {
     /// The new clone, from its passing the health check until it is removed again.
     pub added: Option<Droplet>,
     fate: Fate,
-    pub operations: Vec<OperationState>,
+    pub(crate) operations: Vec<OperationState>,
     /// Whether an operation was left unfinished, which recovery will continue.
     is_step_unfinished: bool,
 }

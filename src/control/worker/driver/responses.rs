@@ -16,7 +16,7 @@ const LONGEST_READ_AFTER_ADDITION: Duration = Duration::from_secs(10);
 
 impl Driver<'_> {
     /// Fails if server errors have risen with the droplets that an operation has put into service.
-    pub async fn watch_responses(
+    pub(crate) async fn watch_responses(
         &mut self,
         watch: &mut ResponseWatch,
         operation: &OperationState,
@@ -44,7 +44,10 @@ impl Driver<'_> {
 
     /// Reads the responses once after an addition, and describes a rise in errors. It neither waits nor
     /// fails, because in a rush the next addition is the cure.
-    pub async fn find_rise_with_addition(&mut self, addition: &OperationState) -> Option<Message> {
+    pub(crate) async fn find_rise_with_addition(
+        &mut self,
+        addition: &OperationState,
+    ) -> Option<Message> {
         let mut watch = ResponseWatch::new(Occasion::Addition);
         let read = async {
             let observation = self.controller.observer.read().await.ok()?;

@@ -19,7 +19,7 @@ const REFRESHES_FOR_AUTOSCALING: u32 = 2;
 impl Driver<'_> {
     /// Leaves the lock free after a step. The machine that scales may see a need that this one
     /// cannot, because it has live samples or other targets.
-    pub async fn yield_to_autoscaling(&mut self) -> Result<(), DriverError> {
+    pub(crate) async fn yield_to_autoscaling(&mut self) -> Result<(), DriverError> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
         (self.say)(&format!("Giving autoscaling on {} time to act", scaler.host).into());
@@ -28,7 +28,7 @@ impl Driver<'_> {
     }
 
     /// Waits until these droplets may be taken out, and returns the cluster at that time.
-    pub async fn wait_for_turn(
+    pub(crate) async fn wait_for_turn(
         &mut self,
         droplets: &[DropletId],
         purpose: Purpose,

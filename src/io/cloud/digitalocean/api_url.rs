@@ -40,12 +40,12 @@ pub enum ApiUrlError {
 
 impl ApiUrl {
     /// Returns true if the API is on this machine.
-    pub fn is_loopback(&self) -> bool {
+    pub(crate) fn is_loopback(&self) -> bool {
         self.loopback
     }
 
     /// Returns false for `http`, which is only allowed on this machine.
-    pub fn is_encrypted(&self) -> bool {
+    pub(crate) fn is_encrypted(&self) -> bool {
         self.text.starts_with("https:")
     }
 

@@ -28,8 +28,8 @@ mod series_names;
 pub(crate) mod wire;
 
 pub(crate) use account::AccountStatus;
+pub use api_url::ApiUrl;
 pub(crate) use api_url::is_loopback;
-pub use api_url::{ApiUrl, ApiUrlError};
 pub use client::Client;
 pub(crate) use connection::AcceptedWrite;
 pub(crate) use http::{Headers, careful_client, cause, install_cryptography};

@@ -27,7 +27,7 @@ pub(crate) struct ScopeCheck {
 
 impl Client {
     /// Returns the scopes for reading that the token lacks.
-    pub async fn missing_read_scopes(&self) -> Vec<&'static str> {
+    pub(crate) async fn missing_read_scopes(&self) -> Vec<&'static str> {
         let lists = [
             ("account", "account:read"),
             ("droplets", "droplet:read"),

@@ -64,7 +64,7 @@ pub enum CloudErrorKind {
 impl CloudErrorKind {
     /// Returns true if both are the same problem, even if the server asks to wait for different
     /// times.
-    pub fn is_same_problem(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_problem(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::MissingScope { scope }, Self::MissingScope { scope: other }) => scope == other,
             _ => discriminant(self) == discriminant(other),
@@ -110,7 +110,7 @@ impl CloudError {
     }
 
     /// Returns true for authentication and permission errors.
-    pub fn is_unauthorized(&self) -> bool {
+    pub(crate) fn is_unauthorized(&self) -> bool {
         match self.kind {
             CloudErrorKind::InvalidToken
             | CloudErrorKind::LoginPage
@@ -154,7 +154,7 @@ impl CloudError {
     }
 
     /// Returns the class that decides how long operations back off.
-    pub fn failure_class(&self) -> FailureClass {
+    pub(crate) fn failure_class(&self) -> FailureClass {
         match self.kind {
             CloudErrorKind::AccountLimit => FailureClass::Limit,
             CloudErrorKind::Rejected | CloudErrorKind::SizeUnavailable => FailureClass::Refused,

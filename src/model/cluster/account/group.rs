@@ -19,9 +19,9 @@ pub struct Resources {
     /// All droplets, including those that dropscale does not manage.
     pub droplets: BTreeMap<DropletId, Droplet>,
     /// The load balancers. Empty if the token may not read them.
-    pub balancers: Vec<LoadBalancer>,
+    pub(crate) balancers: Vec<LoadBalancer>,
     /// The Autoscale Pools. Empty if the token may not read them.
-    pub pools: Vec<Pool>,
+    pub(crate) pools: Vec<Pool>,
 }
 
 /// What the droplets of a group have in common, in the order of the account page.
@@ -87,7 +87,7 @@ impl Droplet {
 
 impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
-    pub fn groups(&self) -> Vec<Group> {
+    pub(crate) fn groups(&self) -> Vec<Group> {
         let mut groups = Vec::new();
         for (id, droplets) in self.droplets_by_group() {
             let group = self.build(id, &droplets);
@@ -136,7 +136,7 @@ impl Resources {
     }
 
     /// Returns the group with this ID. A deleted group has no members.
-    pub fn group(&self, id: &GroupId) -> Group {
+    pub(crate) fn group(&self, id: &GroupId) -> Group {
         if *id != GroupId::Account
             && let Some(group) = self.groups().into_iter().find(|group| group.id == *id)
         {
@@ -146,7 +146,7 @@ impl Resources {
     }
 
     /// Finds a group by its name or ID, or else by any tag.
-    pub fn find_group(&self, name: &str) -> Option<Group> {
+    pub(crate) fn find_group(&self, name: &str) -> Option<Group> {
         for group in self.groups() {
             let has_id = match &group.id {
                 GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
@@ -311,7 +311,11 @@ impl Resources {
 
     /// Returns the command that makes a cluster of a group, unless something else scales it.
     /// Without a common purpose, only the selected droplet counts.
-    pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<ShellCommand> {
+    pub(crate) fn init_command(
+        &self,
+        group: &Group,
+        selected: Option<DropletId>,
+    ) -> Option<ShellCommand> {
         if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
             return None;
         }
@@ -406,7 +410,7 @@ impl Group {
     }
 
     /// Returns the Autoscale Pool that scales the group.
-    pub fn pool(&self) -> Option<&Pool> {
+    pub(crate) fn pool(&self) -> Option<&Pool> {
         if let Some(Manager::Pool(pool)) = &self.manager { Some(pool) } else { None }
     }
 }

@@ -42,7 +42,7 @@ pub enum PoolStatus {
 pub struct PoolMember {
     pub health: Health,
     /// DigitalOcean's own words. Empty if it gives none.
-    pub unhealthy_reason: String,
+    pub(crate) unhealthy_reason: String,
 }
 
 impl Pool {
@@ -76,9 +76,9 @@ pub struct PoolEvent {
     /// The number that the pool wanted.
     pub to: usize,
     /// Whether the change is known to have failed.
-    pub has_failed: bool,
+    pub(crate) has_failed: bool,
     /// DigitalOcean's own words. Empty if it gives none.
-    pub error_reason: String,
+    pub(crate) error_reason: String,
 }
 
 impl fmt::Display for PoolEvent {

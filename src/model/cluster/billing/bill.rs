@@ -33,11 +33,11 @@ pub struct InvoiceItem {
     /// The droplet, if it is one. It may be deleted by now.
     pub droplet: Option<DropletId>,
     /// The UUID of another resource, such as a load balancer.
-    pub uuid: Option<String>,
+    pub(crate) uuid: Option<String>,
     /// The resource's description, such as `web001 (s-1vcpu-2gb)`.
-    pub description: String,
+    pub(crate) description: String,
     /// The price in US dollars, if known.
-    pub amount: Option<f64>,
+    pub(crate) amount: Option<f64>,
     /// The end of the period that the amount covers, if known.
     pub until: Option<Timestamp>,
 }
@@ -62,17 +62,17 @@ impl InvoiceItem {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Bill {
     /// The first day of the month.
-    pub month: Date,
+    pub(crate) month: Date,
     /// The cost so far this month.
-    pub so_far: f64,
+    pub(crate) so_far: f64,
     /// The cost at the end of the month if nothing changes.
     pub forecast: f64,
     /// False if deleted droplets or prices are unknown, so that the real cost may be higher.
-    pub is_complete: bool,
+    pub(crate) is_complete: bool,
     /// The part for the droplets that exist.
     pub droplets: BillPart,
     /// The part for clones that were deleted, if known.
-    pub deleted_droplets: Option<BillPart>,
+    pub(crate) deleted_droplets: Option<BillPart>,
     /// The part for the load balancer, if it was found and its cost is known.
     pub load_balancer: Option<BillPart>,
 }
@@ -80,7 +80,7 @@ pub struct Bill {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct BillPart {
     /// The cost so far this month.
-    pub so_far: f64,
+    pub(crate) so_far: f64,
     /// The expected cost at the end of the month.
     pub forecast: f64,
 }

@@ -24,7 +24,7 @@ pub struct LoadSample {
 
 impl LoadSample {
     /// The share of the expected data that a metric is calculated from.
-    pub fn share_known(&self, metric: Metric) -> f64 {
+    pub(crate) fn share_known(&self, metric: Metric) -> f64 {
         let is_complete = self.missing == 0 || metric.scope() == Scope::LoadBalancer;
         if is_complete {
             1.0
@@ -51,7 +51,7 @@ impl Estimate {
 
     /// Estimates the mean of `population` droplets from a random sample of their values. Returns
     /// `None` without values.
-    pub fn from_sample(values: &[f64], population: usize) -> Option<Self> {
+    pub(crate) fn from_sample(values: &[f64], population: usize) -> Option<Self> {
         if values.is_empty() {
             return None;
         }
@@ -77,15 +77,15 @@ impl Estimate {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct LiveLoad {
     /// The droplets with enough samples in both periods.
-    pub measured: Vec<LiveCpu>,
+    pub(crate) measured: Vec<LiveCpu>,
     /// How many droplets are read. In a large cluster, only a sample is.
     pub sampled: usize,
     /// How many droplets were known to serve when the samples were taken.
     pub serving: usize,
     /// Whether a droplet has started to serve, and is not measured yet.
-    pub awaits_new: bool,
+    pub(crate) awaits_new: bool,
     /// Whether a droplet that has started to serve has not answered for a minute.
-    pub is_new_silent: bool,
+    pub(crate) is_new_silent: bool,
     /// How many droplets cannot be read.
     pub failing: usize,
     /// The error of one of the droplets that cannot be read.
@@ -96,7 +96,7 @@ pub struct LiveLoad {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LiveCpu {
     /// The mean CPU usage in each period, the latest last.
-    pub percent: [f64; 2],
+    pub(crate) percent: [f64; 2],
     /// Whether the droplet has started to serve recently.
     pub is_new: bool,
 }

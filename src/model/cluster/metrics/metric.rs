@@ -166,7 +166,7 @@ impl Metric {
         }
     }
 
-    pub fn from_key(key: &str) -> Option<Self> {
+    pub(crate) fn from_key(key: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|metric| metric.key() == key)
     }
 
@@ -187,7 +187,7 @@ impl Metric {
     }
 
     /// Its title in tables, at most 5 columns wide.
-    pub fn short_title(self) -> &'static str {
+    pub(crate) fn short_title(self) -> &'static str {
         match self {
             Self::Load => "LOAD",
             Self::Cpu => "CPU",
@@ -222,7 +222,7 @@ impl Metric {
         }
     }
 
-    pub fn unit(self) -> Unit {
+    pub(crate) fn unit(self) -> Unit {
         match self {
             Self::Load | Self::Own(_) => Unit::Plain,
             Self::Cpu | Self::Memory | Self::Errors | Self::Disk => Unit::Percent,
@@ -234,7 +234,7 @@ impl Metric {
     }
 
     /// The direction in which it grows when the cluster is busy.
-    pub fn busy(self) -> Busy {
+    pub(crate) fn busy(self) -> Busy {
         if self == Self::FreeMemory { Busy::Low } else { Busy::High }
     }
 
@@ -248,7 +248,7 @@ impl Metric {
     }
 
     /// The series that it is calculated from.
-    pub fn source(self) -> Source {
+    pub(crate) fn source(self) -> Source {
         match self {
             Self::Load => Source::Droplet(&[DropletSeries::Load1]),
             Self::Cpu => Source::Droplet(&[DropletSeries::Cpu]),
@@ -267,7 +267,7 @@ impl Metric {
     }
 
     /// The effect of removing a droplet.
-    pub fn projection(self) -> Projection {
+    pub(crate) fn projection(self) -> Projection {
         match self {
             Self::FreeMemory => Projection::Remaining,
             Self::ResponseTime | Self::Errors | Self::Disk => Projection::None,
@@ -276,7 +276,7 @@ impl Metric {
         }
     }
 
-    pub fn threshold_range(self) -> (f64, f64) {
+    pub(crate) fn threshold_range(self) -> (f64, f64) {
         match self {
             Self::Load => (0.01, 200.0),
             Self::Cpu | Self::Memory | Self::Errors | Self::Disk => (0.01, 100.0),
@@ -288,7 +288,7 @@ impl Metric {
     }
 
     /// Returns true if `value` is busier than `threshold`.
-    pub fn is_busier(self, value: f64, threshold: f64) -> bool {
+    pub(crate) fn is_busier(self, value: f64, threshold: f64) -> bool {
         match self.busy() {
             Busy::High => value > threshold,
             Busy::Low => value < threshold,
@@ -296,7 +296,7 @@ impl Metric {
     }
 
     /// Returns true if `value` is calmer than `threshold`.
-    pub fn is_calmer(self, value: f64, threshold: f64) -> bool {
+    pub(crate) fn is_calmer(self, value: f64, threshold: f64) -> bool {
         match self.busy() {
             Busy::High => value < threshold,
             Busy::Low => value > threshold,
@@ -313,13 +313,13 @@ impl Metric {
     }
 
     /// Formats a mean with its margin of error, if it has one: `41% ± 2%`.
-    pub fn format_mean(self, value: f64, margin: f64) -> String {
+    pub(crate) fn format_mean(self, value: f64, margin: f64) -> String {
         let value = self.format(value);
         if margin > 0.0 { format!("{value} ± {}", self.format_finer(margin, 1)) } else { value }
     }
 
     /// Formats a value without its unit.
-    pub fn format_number(self, value: f64) -> String {
+    pub(crate) fn format_number(self, value: f64) -> String {
         match self {
             // The user's numbers can have any size.
             Self::Own(_) if value.abs() >= 1e9 => format!("{value:.2e}"),
@@ -332,7 +332,7 @@ impl Metric {
     }
 
     /// Formats a value with more decimals than usual, to tell it from a threshold close to it.
-    pub fn format_finer(self, value: f64, more: usize) -> String {
+    pub(crate) fn format_finer(self, value: f64, more: usize) -> String {
         let unit = self.unit();
         unit.with_unit(unit.format_finer(value, more))
     }
@@ -355,7 +355,7 @@ impl Unit {
         }
     }
 
-    pub fn format_number(self, value: f64) -> String {
+    pub(crate) fn format_number(self, value: f64) -> String {
         self.format_finer(value, 0)
     }
 

@@ -36,13 +36,13 @@ pub enum MetricOrigin {
 pub struct PrometheusQuery {
     /// The address of the server, without credentials.
     pub url: String,
-    pub expression: String,
+    pub(crate) expression: String,
     /// A file with `USER:PASSWORD` or a bearer token.
-    pub credentials_file: Option<PathBuf>,
+    pub(crate) credentials_file: Option<PathBuf>,
     /// The value of the header `X-Scope-OrgID`.
-    pub tenant: Option<String>,
+    pub(crate) tenant: Option<String>,
     /// The only authorities that are trusted.
-    pub ca_file: Option<PathBuf>,
+    pub(crate) ca_file: Option<PathBuf>,
 }
 
 impl Metric {

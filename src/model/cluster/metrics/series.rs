@@ -97,13 +97,13 @@ impl Series {
         self.samples.binary_search_by_key(&at, |s| s.at).ok().map(|i| self.samples[i].value)
     }
 
-    pub fn after(&self, since: Timestamp) -> &[Sample] {
+    pub(crate) fn after(&self, since: Timestamp) -> &[Sample] {
         &self.samples[self.samples.partition_point(|s| s.at <= since)..]
     }
 
     /// Returns the mean of the last samples: those after `since` that are less than `window` older
     /// than the newest.
-    pub fn recent_mean(&self, since: Timestamp, window: Duration) -> Option<Reading> {
+    pub(crate) fn recent_mean(&self, since: Timestamp, window: Duration) -> Option<Reading> {
         let samples = self.after(since);
         let at = samples.last()?.at;
 

@@ -46,7 +46,7 @@ impl SnapshotProof {
         }
     }
 
-    pub fn from_fields(fields: &str) -> Option<Self> {
+    pub(crate) fn from_fields(fields: &str) -> Option<Self> {
         let [base, image, checksum] = fields.split(':').collect::<Vec<_>>()[..] else {
             return None;
         };
@@ -64,7 +64,7 @@ impl SnapshotProof {
 
     /// Returns the tag that lets one release delete the snapshot. The number of an interrupted
     /// start is used again, so the time is part of the tag.
-    pub fn approval_tag(&self, prefix: &str, release: u32, started_at: Timestamp) -> String {
+    pub(crate) fn approval_tag(&self, prefix: &str, release: u32, started_at: Timestamp) -> String {
         format!("dropscale-prune:{prefix}:{release}:{}:{}", started_at.as_second(), self.fields())
     }
 

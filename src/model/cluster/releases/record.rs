@@ -60,7 +60,7 @@ pub struct ReleaseRecord {
     pub version: Version,
     /// The version before both versions of the [`Release`].
     #[serde(skip)]
-    pub previous: Option<Version>,
+    pub(crate) previous: Option<Version>,
     /// The snapshot whose version the base droplet runs, if known.
     #[serde(skip)]
     pub base_image: Option<u64>,

@@ -21,7 +21,7 @@ pub struct Version {
 
 impl Version {
     /// Returns true if a droplet has this version, and `None` if its image is unknown.
-    pub fn is_of(&self, droplet: &Droplet, spec: &ClusterSpec) -> Option<bool> {
+    pub(crate) fn is_of(&self, droplet: &Droplet, spec: &ClusterSpec) -> Option<bool> {
         let slug = &droplet.size.slug;
         let is_same_size = *slug == self.size || spec.clone.fallback_sizes.contains(slug);
         Some(droplet.image.as_ref()?.id == self.image && is_same_size)
@@ -113,7 +113,7 @@ impl Release {
 
     /// The release after the new version has passed its trial.
     #[must_use]
-    pub fn accepted(&self) -> Self {
+    pub(crate) fn accepted(&self) -> Self {
         let in_use = self.other.clone();
         let other = self.in_use.clone();
         Self {
@@ -127,7 +127,7 @@ impl Release {
 
     /// The release after the new version has failed, or a person has rolled it back.
     #[must_use]
-    pub fn rejected(&self) -> Self {
+    pub(crate) fn rejected(&self) -> Self {
         let number = self.number + 1;
         let state = ReleaseState::Rejected;
         match self.state {
@@ -188,27 +188,27 @@ pub(crate) fn replaces_from_fields(fields: &str) -> Option<(DropletId, Timestamp
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Trial {
     /// How many health checks in a row each droplet has passed.
-    pub passed_checks: BTreeMap<DropletId, usize>,
+    pub(crate) passed_checks: BTreeMap<DropletId, usize>,
     /// The share of responses that were server errors before the droplets were created, from 0
     /// to 1. `None` without requests.
-    pub errors_before: Option<f64>,
+    pub(crate) errors_before: Option<f64>,
     /// The share of server errors since all new droplets serve.
-    pub errors_since: Option<f64>,
+    pub(crate) errors_since: Option<f64>,
     /// The mean response time in milliseconds before the droplets were created.
-    pub response_time_before: Option<f64>,
+    pub(crate) response_time_before: Option<f64>,
     /// The mean response time in milliseconds since all new droplets serve.
-    pub response_time_since: Option<f64>,
+    pub(crate) response_time_since: Option<f64>,
     /// The responses of the hours before the release.
     pub before: Vec<Responses>,
     /// The last responses between the start of the release and the time the new version served.
-    pub between: Vec<Responses>,
+    pub(crate) between: Vec<Responses>,
     /// The last responses since the new version serves.
     pub since: Vec<Responses>,
     /// When the newest droplet first passed its health check.
-    pub joined_at: Option<Timestamp>,
+    pub(crate) joined_at: Option<Timestamp>,
     /// While a version is rolled back, the CPU usage of the droplets that do not run it, in
     /// percent.
-    pub good_cpu: Option<f64>,
+    pub(crate) good_cpu: Option<f64>,
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ impl Observation {
 
     /// Returns true for a new droplet of a release until its predecessor starts to leave. Until
     /// then, both count as one droplet.
-    pub fn is_extra(&self, member: &Member) -> bool {
+    pub(crate) fn is_extra(&self, member: &Member) -> bool {
         member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
     }
 
@@ -39,7 +39,7 @@ impl Observation {
     }
 
     /// How many droplets a release may add to the maximum.
-    pub fn extra_places(&self) -> usize {
+    pub(crate) fn extra_places(&self) -> usize {
         match &self.release {
             Some(release) if release.has_extra && self.releasing.is_some() => 1,
             _ => 0,
@@ -47,14 +47,14 @@ impl Observation {
     }
 
     /// Returns true if a release has replaced the version of this clone.
-    pub fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
+    pub(crate) fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
         let in_use = self.release.as_ref().map(|release| &release.in_use);
         member.role == Role::Clone
             && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
     }
 
     /// Returns the name of an image, or its id.
-    pub fn image_name(&self, id: u64) -> String {
+    pub(crate) fn image_name(&self, id: u64) -> String {
         let mut of_members = self.members.iter().filter_map(|member| member.droplet.image.as_ref());
         let image = self.image(id).or_else(|| of_members.find(|image| image.id == id));
         image.map_or_else(|| format!("image {id}"), |image| image.name.clone())
@@ -100,7 +100,7 @@ impl Observation {
     }
 
     /// The size of new clones, unless it is that of the base droplet.
-    pub fn clone_size<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
+    pub(crate) fn clone_size<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
         self.release.as_ref().map(|release| &release.in_use.size).or(spec.clone.size.as_ref())
     }
 

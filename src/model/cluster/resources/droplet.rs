@@ -68,7 +68,7 @@ impl Size {
     }
 
     /// The memory that an idle droplet has available, in MB. Busier droplets have less.
-    pub fn idle_free_memory_mb(&self) -> f64 {
+    pub(crate) fn idle_free_memory_mb(&self) -> f64 {
         self.memory_mb() * IDLE_FREE_MEMORY
     }
 }
@@ -81,7 +81,7 @@ pub struct Address {
     pub public: bool,
     /// The mask of its subnet, for a private address.
     #[serde(skip)]
-    pub netmask: Option<Ipv4Addr>,
+    pub(crate) netmask: Option<Ipv4Addr>,
 }
 
 /// An image or snapshot that droplets are created from.
@@ -168,7 +168,6 @@ impl Role {
 #[cfg(test)]
 impl Droplet {
     /// An active droplet of a cluster tagged `web`, for tests.
-    #[doc(hidden)]
     pub fn example(id: u64, name: &str) -> Self {
         Self {
             id: DropletId(id),
@@ -229,7 +228,7 @@ impl Droplet {
     }
 
     /// Returns the command that runs another one on this droplet.
-    pub fn ssh_command(&self, command: &str) -> String {
+    pub(crate) fn ssh_command(&self, command: &str) -> String {
         format!("ssh root@{} '{command}'", self.public_ip().unwrap_or(&self.name))
     }
 
@@ -259,7 +258,7 @@ impl Droplet {
         "curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash";
 
     /// Returns the command that installs DigitalOcean's metrics agent.
-    pub fn install_agent_command(&self) -> String {
+    pub(crate) fn install_agent_command(&self) -> String {
         self.ssh_command(Self::INSTALL_AGENT)
     }
 
@@ -270,7 +269,7 @@ impl Droplet {
 
     /// The tag of the operation that is adding the droplet. A clone that was handed over during its
     /// creation may have both an adding and a pending tag, and then the adding tag counts.
-    pub fn pending_tag(&self) -> Option<&String> {
+    pub(crate) fn pending_tag(&self) -> Option<&String> {
         let left = self.tags.iter().find(|tag| OperationTag::parse_adding(tag).is_some());
         left.or_else(|| self.tags.iter().find(|tag| OperationTag::parse_pending(tag).is_some()))
     }
@@ -302,12 +301,12 @@ impl Droplet {
     }
 
     /// Returns true if dropscale created it for this cluster, or adopted it.
-    pub fn is_owned(&self, spec: &ClusterSpec) -> bool {
+    pub(crate) fn is_owned(&self, spec: &ClusterSpec) -> bool {
         self.has_tag(&spec.ownership_tag())
     }
 
     /// Its role in the cluster with this base droplet.
-    pub fn role(&self, spec: &ClusterSpec, base: Option<DropletId>) -> Role {
+    pub(crate) fn role(&self, spec: &ClusterSpec, base: Option<DropletId>) -> Role {
         if base == Some(self.id) || spec.is_base(self) {
             Role::Base
         } else if self.is_owned(spec) {

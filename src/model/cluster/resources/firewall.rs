@@ -13,7 +13,7 @@ pub struct Firewall {
     pub tags: Vec<String>,
     /// The tags that its rules allow as sources or destinations.
     #[serde(skip)]
-    pub rule_tags: Vec<String>,
+    pub(crate) rule_tags: Vec<String>,
 }
 
 impl Firewall {
@@ -35,7 +35,11 @@ impl Firewall {
 
     /// Returns true if it protects every clone until the clone is deleted. Clones leave some load
     /// balancers by losing the tag that the load balancer selects.
-    pub fn covers_clones(&self, spec: &ClusterSpec, balancer: Option<&LoadBalancer>) -> bool {
+    pub(crate) fn covers_clones(
+        &self,
+        spec: &ClusterSpec,
+        balancer: Option<&LoadBalancer>,
+    ) -> bool {
         let is_lost = |tag: &String| balancer.is_some_and(|balancer| balancer.selects(tag));
         let ownership = spec.ownership_tag();
         let configured = spec.clone.extra_tags.iter().chain([&spec.tag]);

@@ -38,9 +38,9 @@ pub enum Membership {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HealthCheck {
     /// `http`, `https` or `tcp`.
-    pub protocol: String,
+    pub(crate) protocol: String,
     /// The port on the droplets.
-    pub port: u16,
+    pub(crate) port: u16,
     /// The path that must answer with a 2xx status, without meaning for `tcp`.
     pub path: String,
 }
@@ -137,7 +137,6 @@ impl LoadBalancer {
         "If it does, check that ufw and your cloud firewalls admit the load balancer to that port";
 
     /// An active load balancer without droplets, for tests.
-    #[doc(hidden)]
     pub fn example(membership: Membership) -> Self {
         Self {
             id: LoadBalancerId("lb-1".to_owned()),
@@ -197,13 +196,13 @@ impl LoadBalancer {
     }
 
     /// Returns true if it selects droplets by this tag.
-    pub fn selects(&self, tag: &str) -> bool {
+    pub(crate) fn selects(&self, tag: &str) -> bool {
         matches!(&self.membership, Membership::ByTag(by) if by.eq_ignore_ascii_case(tag))
     }
 
     /// Returns true if it sends requests to this droplet. A droplet's own tags are newer than the
     /// list of ids.
-    pub fn sends_to(&self, droplet: &Droplet) -> bool {
+    pub(crate) fn sends_to(&self, droplet: &Droplet) -> bool {
         match &self.membership {
             Membership::ById => self.has(droplet.id),
             Membership::ByTag(tag) => {

@@ -73,7 +73,7 @@ impl FailureClass {
     }
 
     /// Says what failed, how often in a row, and when the next attempt follows.
-    pub fn next_try(self, failures: u32, when: &str) -> String {
+    pub(crate) fn next_try(self, failures: u32, when: &str) -> String {
         format!(
             "{}, {} in a row: next try {when}",
             self.describe(),
@@ -96,7 +96,12 @@ pub struct Backoff {
 impl Backoff {
     /// The backoff after this many failures in a row, the last of them now. It doubles with each
     /// failure.
-    pub fn after(class: FailureClass, failures: u32, now: Timestamp, timing: &Timing) -> Self {
+    pub(crate) fn after(
+        class: FailureClass,
+        failures: u32,
+        now: Timestamp,
+        timing: &Timing,
+    ) -> Self {
         let factor = 2_u32.saturating_pow(failures.saturating_sub(1).min(16));
         let wait = timing.backoff.saturating_mul(factor).min(timing.backoff_max);
         Self { until: now.checked_add(wait).unwrap_or(now), failures, class }
@@ -133,7 +138,7 @@ impl Backoff {
 
     /// Returns true if it ends later than the longest backoff can, give or take the difference of
     /// two clocks. Version `2f7c62e` waited for up to an hour.
-    pub fn ends_too_late(&self, now: Timestamp, longest: Duration) -> bool {
+    pub(crate) fn ends_too_late(&self, now: Timestamp, longest: Duration) -> bool {
         elapsed(now, self.until) > longest.max(Duration::from_secs(3600)) + Duration::from_secs(60)
     }
 

@@ -23,7 +23,7 @@ pub struct TemporaryLimits {
 
 impl TemporaryLimits {
     /// The message for an end time that is in the past or too far away.
-    pub const PERIOD: &'static str = "the limits must end within the next 90 days";
+    pub(crate) const PERIOD: &'static str = "the limits must end within the next 90 days";
 
     /// The value of `min` or `max` that means that the schedule decides.
     pub(crate) const OPEN: usize = 0;
@@ -35,7 +35,7 @@ impl TemporaryLimits {
     }
 
     /// Returns true if limits that are set now may end then.
-    pub fn allows(now: Timestamp, until: Timestamp) -> bool {
+    pub(crate) fn allows(now: Timestamp, until: Timestamp) -> bool {
         until > now && elapsed(now, until) <= Duration::from_secs(90 * 86_400)
     }
 

@@ -42,7 +42,7 @@ impl Lock {
 
     /// The same lock with a new time.
     #[must_use]
-    pub fn renewed(self, at: Timestamp) -> Self {
+    pub(crate) fn renewed(self, at: Timestamp) -> Self {
         Self { at, ..self }
     }
 

@@ -32,7 +32,7 @@ impl Nonce {
     }
 
     /// Returns true if it is the nonce of an operation, and not that of one of its clones.
-    pub fn is_of_operation(&self) -> bool {
+    pub(crate) fn is_of_operation(&self) -> bool {
         self.0.len() == Self::DIGITS
     }
 
@@ -142,7 +142,7 @@ impl OperationTag {
     }
 
     /// Returns true for the tag of a clone that is being added or removed.
-    pub fn is_unfinished(tag: &str) -> bool {
+    pub(crate) fn is_unfinished(tag: &str) -> bool {
         use TagValue::{Adding, Draining, Finishing, Pending};
         matches!(binding_value(tag), Some(Pending(_) | Adding(_) | Draining(_) | Finishing(_)))
     }

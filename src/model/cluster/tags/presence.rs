@@ -26,9 +26,9 @@ pub struct Presence {
 
 impl Presence {
     /// How often a machine renews its tag.
-    pub const INTERVAL: Duration = Duration::from_secs(20 * 60);
+    pub(crate) const INTERVAL: Duration = Duration::from_secs(20 * 60);
     /// A machine that has not renewed its tag for this long has died.
-    pub const EXPIRY: Duration = Duration::from_secs(45 * 60);
+    pub(crate) const EXPIRY: Duration = Duration::from_secs(45 * 60);
 
     /// The presence of the machine with this name.
     pub fn new(at: Timestamp, is_on: bool, (min, max): (usize, usize), host: &str) -> Self {
@@ -66,7 +66,7 @@ impl Presence {
     }
 
     /// Returns true if the machine scales the cluster.
-    pub fn is_alive(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_alive(&self, now: Timestamp) -> bool {
         self.is_on && elapsed(self.at, now) < Self::EXPIRY
     }
 
@@ -93,7 +93,7 @@ impl Presence {
     }
 
     /// Returns true if no new tag is needed, because the other presence is equal and recent enough.
-    pub fn is_covered_by(&self, other: &Self) -> bool {
+    pub(crate) fn is_covered_by(&self, other: &Self) -> bool {
         let is_recent = elapsed(other.at, self.at) < Self::INTERVAL;
         (is_recent || !self.is_on) && Self { at: other.at, ..self.clone() } == *other
     }

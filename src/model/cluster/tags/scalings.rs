@@ -165,7 +165,7 @@ impl ScalingRecord {
     }
 
     /// Returns the entries that are no longer needed. `entries` must be sorted, oldest first.
-    pub fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
+    pub(crate) fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
         let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
         &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]
     }

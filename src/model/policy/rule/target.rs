@@ -45,14 +45,14 @@ pub struct TargetRecommendation {
     /// The desired number of serving droplets, regardless of limits.
     pub desired: usize,
     /// What each metric needs, the most demanding first.
-    pub needs: Vec<Need>,
+    pub(crate) needs: Vec<Need>,
     /// The metrics without enough data. They prevent scaling down.
     pub unknown: Vec<Metric>,
 }
 
 /// Recommends a number of droplets, given the past load and the number of droplets that serve or
 /// soon will.
-pub fn recommend(
+pub(crate) fn recommend(
     observation: &Observation,
     current: usize,
     policy: &Policy,
@@ -181,7 +181,7 @@ pub(super) fn enough_history_at(
 
 /// Returns how many droplets would have kept a metric at its target. `None` without a target, or if
 /// more droplets may not help.
-pub fn droplets_at_target(
+pub(crate) fn droplets_at_target(
     policy: &Policy,
     metric: Metric,
     value: f64,

@@ -22,12 +22,12 @@ pub(crate) const NAME_WIDTH: usize = 24;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Explanation {
     /// The serving droplets before and after. They are equal if they would not show the change.
-    pub counts: [usize; 2],
-    pub cause: Advice,
+    pub(crate) counts: [usize; 2],
+    pub(crate) cause: Advice,
     /// What the rule has chosen for the scaling record.
-    pub motive: Motive,
+    pub(crate) motive: Motive,
     /// The droplets that stay because of the diagnosis, although the rule asks for a change.
-    pub keeps: Option<usize>,
+    pub(crate) keeps: Option<usize>,
 }
 
 impl ToAdvice for Explanation {
@@ -74,7 +74,7 @@ impl Decision {
     }
 
     /// Like [`Self::why`], with another format for values.
-    pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
+    pub(crate) fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
         self.cause(None, &format).plain()
     }
 
@@ -192,7 +192,6 @@ impl Decision {
     }
 
     /// Describes the decision like `Display` does, with the cause that the observation shows.
-    #[doc(hidden)]
     pub fn describe(&self, observation: &Observation) -> Advice {
         self.sentence(&self.explain(Some(observation)))
     }

@@ -35,13 +35,13 @@ impl Rule {
     }
 
     /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
-    pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
+    pub(crate) fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "above" } else { "below" };
         self.compare(self.up, Crossing::Crossed, side, format)
     }
 
     /// Says that the scale-down threshold is not crossed: `CPU 43% is not below 40%`.
-    pub fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
+    pub(crate) fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "below" } else { "above" };
         self.compare(self.down, Crossing::NotCrossed, side, format)
     }
@@ -79,7 +79,7 @@ impl Rule {
 impl Need {
     /// Says why a metric that is above its target adds no droplet now. `None` if it is not above
     /// its target, or if the number of droplets can be calculated.
-    pub fn explain_patience(&self) -> Option<&'static str> {
+    pub(crate) fn explain_patience(&self) -> Option<&'static str> {
         let is_busy = stepwise::applies_to(self.metric) && self.value > self.target;
         if !is_busy {
             return None;

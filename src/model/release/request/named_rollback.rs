@@ -11,7 +11,6 @@ use crate::util::advice::{ShellCommand, dropscale};
 use crate::util::suggest::did_you_mean;
 
 /// Why `rollback --from` starts no rollback.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoRollback {
     UnknownName { name: String, suggestion: String },
@@ -85,7 +84,6 @@ impl NoRollback {
 }
 
 /// A request to roll back the newest release of one snapshot.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NamedRollback {
     pub image: u64,

@@ -9,7 +9,6 @@ use crate::model::release::{Deployment, Rollout};
 
 impl Deployment {
     /// Asks for a renewal if its version is in use. Any other version replaces all clones anyway.
-    #[doc(hidden)]
     #[must_use]
     pub fn renewing(self) -> Self {
         if self.is_rollback() || self.is_resumed || self.release.in_use != self.release.other {

@@ -58,7 +58,6 @@ impl Deployment {
     }
 
     /// Returns the request with the default choice of whether to retire the base droplet.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_default_retirement(
         self,

@@ -28,20 +28,20 @@ use crate::model::policy::Refusal;
 pub struct LogsArgs {
     /// Continue with new lines and new droplets
     #[arg(short, long)]
-    pub follow: bool,
+    pub(crate) follow: bool,
     /// Show which droplets, paths and clients fail, and the most frequent errors
     #[arg(long, conflicts_with = "follow")]
-    pub summary: bool,
+    pub(crate) summary: bool,
     /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
     #[arg(long, value_name = "TIME", default_value = "10m")]
     #[arg(value_parser = When::since, allow_hyphen_values = true)]
     pub since: When,
     /// Only show lines with this text, in upper or lower case
     #[arg(long, value_name = "TEXT")]
-    pub grep: Option<String>,
+    pub(crate) grep: Option<String>,
     /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    pub on: Vec<String>,
+    pub(crate) on: Vec<String>,
     /// Read this unit of the systemd journal. Can be repeated [default: the setting logs]
     #[arg(short, long, group = "source", value_delimiter = ',')]
     pub unit: Vec<String>,

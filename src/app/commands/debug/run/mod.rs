@@ -38,7 +38,7 @@ pub struct RunArgs {
     /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but unmanaged
     /// droplets]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    pub on: Vec<String>,
+    pub(crate) on: Vec<String>,
     /// How long to wait for the command on each droplet
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
     pub timeout: Duration,
@@ -47,7 +47,7 @@ pub struct RunArgs {
     pub stdin: bool,
     /// Take one droplet after another out of the load balancer for the command
     #[arg(long)]
-    pub rolling: bool,
+    pub(crate) rolling: bool,
     /// With --rolling, how many droplets at a time
     #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
     pub batch: std::num::NonZeroUsize,
@@ -58,7 +58,7 @@ pub struct RunArgs {
     pub command: Vec<String>,
     /// Do not ask before running outside the cluster, and do not offer clones for --rolling
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
 }
 
 impl RunArgs {

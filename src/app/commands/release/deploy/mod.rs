@@ -54,13 +54,13 @@ pub struct DeployArgs {
     pub retire_base: Option<bool>,
     /// Refuse a version whose responses cannot be checked
     #[arg(long)]
-    pub strict: bool,
+    pub(crate) strict: bool,
     /// Roll back to the previous version
     #[arg(long, conflicts_with_all = ["snapshot", "size"])]
     pub undo: bool,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no
     /// new snapshot
     #[arg(long, conflicts_with = "undo")]

@@ -49,20 +49,20 @@ use crate::util::amount::plural;
 pub struct DoctorArgs {
     /// Finish or undo interrupted operations and delete expired tags
     #[arg(long, group = "change")]
-    pub fix: bool,
+    pub(crate) fix: bool,
     /// Add a clone and remove it again, to measure how long that takes in your account
     #[arg(long, group = "change")]
-    pub rehearse: bool,
+    pub(crate) rehearse: bool,
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long, requires = "change")]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// Rehearse with a queue worker without `clone.drain`, although it may have jobs when it is removed
     #[arg(long, requires = "rehearse")]
     interrupt_jobs: bool,
     /// Write to this file how the API behaves in your account, without names, addresses or IDs.
     /// Needs only a token
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "fix")]
-    pub report: Option<PathBuf>,
+    pub(crate) report: Option<PathBuf>,
     /// Log in to the base droplet and a clone, to find what breaks on clones and to try the key for
     /// hooks. This only reads
     #[arg(long, conflicts_with_all = ["change", "report"])]

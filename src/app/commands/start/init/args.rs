@@ -13,7 +13,7 @@ pub struct InitArgs {
     /// Ask nothing, and create what is missing. Without a terminal, `init` alone only writes a
     /// template
     #[arg(short, long)]
-    pub yes: bool,
+    pub(crate) yes: bool,
     /// The droplet that new droplets will be copies of, by name or ID [default: the only suitable
     /// one]
     #[arg(long, value_name = "NAME|ID")]
@@ -24,7 +24,7 @@ pub struct InitArgs {
     pub load_balancer: Option<String>,
     /// Set up droplets that fetch their own work, such as the workers of a queue
     #[arg(long, conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
-    pub no_load_balancer: bool,
+    pub(crate) no_load_balancer: bool,
     /// The snapshot, by name or ID. It is taken if it does not exist [default: the one that
     /// existing clones run, or else a fresh one]
     #[arg(long, value_name = "NAME|ID")]
@@ -34,25 +34,25 @@ pub struct InitArgs {
     pub tag: Option<String>,
     /// The prefix of the names of new droplets [default: the tag]
     #[arg(long)]
-    pub prefix: Option<String>,
+    pub(crate) prefix: Option<String>,
     /// The maximum number of droplets [default: 5]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub max: Option<u16>,
     /// The port on which the droplet answers HTTP, for a new load balancer [default: 80]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
-    pub port: Option<u16>,
+    pub(crate) port: Option<u16>,
     /// The path that answers with a 2xx status on a healthy droplet, for a new load balancer
     /// [default: /]
     #[arg(long, value_name = "PATH")]
-    pub health_path: Option<String>,
+    pub(crate) health_path: Option<String>,
     /// Give a new load balancer HTTPS for this domain, with a certificate from Let's Encrypt. Can
     /// be repeated. DNS is never changed
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_domain)]
     #[arg(conflicts_with_all = ["no_load_balancer", "undo", "print"])]
-    pub domain: Vec<String>,
+    pub(crate) domain: Vec<String>,
     /// Give a new load balancer HTTPS with this certificate of your account, by name or ID
     #[arg(long, value_name = "NAME|ID", conflicts_with_all = ["no_load_balancer", "undo", "print"])]
-    pub certificate: Option<String>,
+    pub(crate) certificate: Option<String>,
     /// Log in to the droplet to see whether it can be cloned. This only reads. `--ssh=false` skips
     /// that survey [default: ask, or true with --yes]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
@@ -62,19 +62,19 @@ pub struct InitArgs {
     /// The user for all logins to droplets. It is saved as `ssh_user` [default: root]
     #[arg(long, value_name = "NAME", value_parser = parse_user_name)]
     #[arg(conflicts_with_all = ["undo", "print"])]
-    pub ssh_user: Option<String>,
+    pub(crate) ssh_user: Option<String>,
     /// Like --ssh, and let the survey become root with `sudo -n`, which asks for no password
     #[arg(long, conflicts_with_all = ["undo", "print"])]
-    pub sudo: bool,
+    pub(crate) sudo: bool,
     /// Shut the droplet down while its snapshot is taken, and power it on again
     #[arg(long)]
-    pub power_off: bool,
+    pub(crate) power_off: bool,
     /// Take the settings from the .env file of scale.go
     #[arg(long, value_name = "FILE")]
-    pub from_env: Option<PathBuf>,
+    pub(crate) from_env: Option<PathBuf>,
     /// Print a configuration with all settings, and do nothing else
     #[arg(long)]
-    pub print: bool,
+    pub(crate) print: bool,
     /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load
     /// balancer stay
     #[arg(long, conflicts_with_all = [
@@ -84,7 +84,7 @@ pub struct InitArgs {
     pub undo: bool,
     /// With --undo: keep the clones as ordinary droplets
     #[arg(long, requires = "undo")]
-    pub keep_clones: bool,
+    pub(crate) keep_clones: bool,
 }
 
 impl InitArgs {

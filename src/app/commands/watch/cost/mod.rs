@@ -26,7 +26,7 @@ pub struct CostArgs {
     pub all: bool,
     /// Show an earlier month from its invoice: 2026-11, November or last
     #[arg(long, value_name = "MONTH")]
-    pub month: Option<WantedMonth>,
+    pub(crate) month: Option<WantedMonth>,
 }
 
 pub async fn run(args: &CostArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {

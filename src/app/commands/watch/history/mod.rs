@@ -51,7 +51,7 @@ pub struct HistoryArgs {
     pub details: bool,
     /// Continue with new steps that are recorded on this machine
     #[arg(short, long)]
-    pub follow: bool,
+    pub(crate) follow: bool,
 }
 
 const USUAL_WIDTH: usize = 140;

@@ -16,7 +16,7 @@ pub struct AccountSetup {
     /// How often the account is read, and when metrics are too old.
     pub timing: Timing,
     /// A group that is watched from the start, before the account has been read.
-    pub group: Option<Group>,
+    pub(crate) group: Option<Group>,
 }
 
 /// An account that is only watched.
@@ -25,15 +25,15 @@ pub struct AccountOverview {
     /// The whole account, and then each group that has been seen. Their indices never change.
     pub watched: Vec<ClusterState>,
     /// The indices in `watched` of the groups that exist now, in the order of the listing.
-    pub listed: Vec<usize>,
+    pub(crate) listed: Vec<usize>,
     /// The latest listing.
-    pub resources: Arc<Resources>,
+    pub(crate) resources: Arc<Resources>,
     /// What could not be read.
-    pub gaps: Vec<Gap>,
+    pub(crate) gaps: Vec<Gap>,
     /// The estimates that have finished.
-    pub savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
+    pub(crate) savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
     /// Whether metrics wait, to leave requests to other programs.
-    pub is_throttled: bool,
+    pub(crate) is_throttled: bool,
     /// The name of the team, if the token may read it.
     pub(crate) team: Option<String>,
     /// Reasons why this may not be the account that the user expects.
@@ -63,12 +63,12 @@ impl AccountOverview {
     }
 
     /// Returns true if the token may not read metrics.
-    pub fn lacks_metrics(&self) -> bool {
+    pub(crate) fn lacks_metrics(&self) -> bool {
         self.gaps.iter().any(|gap| gap.part == Gap::METRICS && gap.is_forbidden())
     }
 
     /// Returns true if the savings of autoscaling can be estimated for this group.
-    pub fn can_estimate(&self, group: &Group) -> bool {
+    pub(crate) fn can_estimate(&self, group: &Group) -> bool {
         let has_traffic = group.counts_responses() && !group.members.is_empty();
         has_traffic && group.manager.is_none() && !self.lacks_metrics()
     }
