@@ -27,10 +27,10 @@ macro_rules! advise {
 pub(crate) use advise;
 
 /// Words with values between them. It is only turned into text by the output that shows it.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Advice(Vec<Part>);
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 enum Part {
     Words(String),
     /// A command that every output shows as a command, also the interface.
@@ -428,6 +428,12 @@ impl<T: ToAdvice + ?Sized> PartialEq<T> for Advice {
 }
 
 impl Eq for Advice {}
+
+impl fmt::Debug for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.plain(), f)
+    }
+}
 
 impl Serialize for Advice {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
