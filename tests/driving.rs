@@ -67,7 +67,10 @@ pub trait Drive {
     /// Makes a change as its command does. Returns the last operation.
     async fn request(&mut self, change: Change) -> Option<OperationState>;
 
-    /// Adds clones as `up` does.
+    /// Adds a clone as `up` does, which also follows a clone that its operation has handed over.
+    async fn up(&mut self) -> OperationState;
+
+    /// Adds clones for a series, and waits until they have proved that they work.
     async fn add_clones(&mut self, count: usize) -> Vec<OperationState>;
 
     /// Runs the loop of `reboot --all`.
@@ -132,6 +135,12 @@ impl Drive for Controller {
         let origin = Origin::Command { required_count: None, shortfall: None };
         let goal = Goal::Request(Operation { change, origin });
         Box::pin(driver(self, Arc::new(|_| {})).pursue(&goal)).await.1.pop()
+    }
+
+    async fn up(&mut self) -> OperationState {
+        let mut state = self.request(Change::Up(1)).await.unwrap();
+        Box::pin(driver(self, Arc::new(|_| {})).finish_addition(&mut state)).await.unwrap();
+        state
     }
 
     async fn add_clones(&mut self, count: usize) -> Vec<OperationState> {

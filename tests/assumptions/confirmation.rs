@@ -45,7 +45,7 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
     for (settings, minutes) in cases {
         let site = Site::new(BROKEN, settings);
         let started_at = Instant::now();
-        let outcome = site.up().await;
+        let outcome = site.controller().up().await.outcome.unwrap();
 
         let text = outcome.text();
         assert!(

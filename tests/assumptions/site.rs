@@ -112,11 +112,6 @@ impl Site {
         Box::pin(run).await.outcome.unwrap()
     }
 
-    /// Adds a clone as `up` does, which also waits for a clone that its addition has handed over.
-    pub async fn up(&self) -> Outcome {
-        self.controller().request(Change::Up(1)).await.unwrap().outcome.unwrap()
-    }
-
     /// Releases a new snapshot with `--strict`. Its name can give it a trouble of the scenario.
     pub async fn release(&self, name: &str) -> Released {
         self.release_with(name, self.setup.policy.release.error_rise.is_some()).await

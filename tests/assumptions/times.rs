@@ -6,6 +6,7 @@ use dropscale::scaling::{Change, Selection};
 use tokio::time::sleep;
 
 use super::site::{FORECAST, MINUTE, Site, TARGET};
+use crate::driving::Drive;
 use crate::sample::{pairs, sample};
 
 #[tokio::test(start_paused = true)]
@@ -14,7 +15,7 @@ async fn a_clone_is_not_judged_by_a_sample_from_its_allowance() {
         let site =
             Site::new("metrics.lag = '4m'\nboot.ready_after = '150s'", "timing.health = '181s'");
         sleep(Duration::from_secs(offset_s)).await;
-        let outcome = site.up().await;
+        let outcome = site.controller().up().await.outcome.unwrap();
         assert_eq!(outcome.text(), "web003 is serving", "{offset_s}s");
     }
 }

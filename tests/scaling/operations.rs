@@ -181,7 +181,7 @@ async fn a_new_droplet_that_cannot_be_found_for_a_moment_is_not_forgotten() {
 #[tokio::test(start_paused = true)]
 async fn a_droplet_that_never_becomes_healthy_is_removed_again() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ sick = 1.0 }}"));
-    let operation = bench.controller().request(Change::Up(1)).await.unwrap();
+    let operation = bench.controller().up().await;
     assert!(text(operation.outcome.as_ref()).contains("not healthy"), "{operation:#?}");
     assert_eq!(bench.names(), ["web001"]);
     bench.check_settled("sick");

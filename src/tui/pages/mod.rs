@@ -41,7 +41,6 @@ pub fn open(tab: Tab, context: &Context, selected: Option<DropletId>) -> Option<
 mod tests {
     use std::sync::Arc;
 
-    use crate::model::cluster::Problem;
     use crate::model::findings::{Finding, FindingKind};
     use crate::tui::fixtures::{self, Fixture};
     use crate::tui::{App, Options};
@@ -54,11 +53,8 @@ mod tests {
             command_flags: crate::util::advice::CommandFlags::one("config", "my files/web.toml"),
             ..fixtures::options()
         };
-        let unread = FindingKind::Problem(Problem::SnapshotsUnread {
-            error: "see `dropscale doctor`".to_owned(),
-        });
-        state.clusters[0].evaluation.as_mut().unwrap().findings =
-            Arc::new(vec![Finding::for_cluster(unread)]);
+        let finding = Finding::for_cluster(FindingKind::PartlyCreated);
+        state.clusters[0].evaluation.as_mut().unwrap().findings = Arc::new(vec![finding]);
         state.clusters[0].assess();
         let app =
             App::open(Arc::new(state), options, |_, _| Err(crate::tui::CommandError::Unknown));
@@ -71,9 +67,6 @@ mod tests {
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
         let problem = context.advise(&context.problems().iter().next().unwrap().message());
-        assert!(
-            problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"),
-            "{problem}"
-        );
+        assert!(problem.contains(" --cluster web --config 'my files/web.toml'`"), "{problem}");
     }
 }

@@ -390,8 +390,8 @@ mod tests {
         let path = folder.path().join("own.toml");
         std::fs::write(&path, "ok = 34\nselected = [231, 18]\n").unwrap();
         assert_eq!(Theme::load(&path).unwrap().ok.fg, Some(Color::Indexed(34)));
-        std::fs::write(&path, "# pasted\rok\u{a0}= 35\r").unwrap();
-        assert_eq!(Theme::load(&path).unwrap().ok.fg, Some(Color::Indexed(35)));
+        std::fs::write(&path, "# pasted\nok\u{a0}= 35\n").unwrap();
+        assert!(Theme::load(&path).unwrap_err().to_string().contains("line 2"));
         std::fs::write(&path, "ok = 34\ngod = 1\n").unwrap();
         let error = Theme::load(&path).unwrap_err().to_string();
         assert!(error.contains("line 2") && error.contains("`label`"), "{error}");

@@ -8,10 +8,7 @@ use crate::model::cluster::DropletId;
 
 impl Driver<'_> {
     /// Follows the clones that an addition has left on their way, and gives it their result.
-    pub(crate) async fn finish_addition(
-        &mut self,
-        state: &mut OperationState,
-    ) -> Result<(), DriverError> {
+    pub async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), DriverError> {
         let clones = state.on_their_way();
         if clones.is_empty() {
             return Ok(());
