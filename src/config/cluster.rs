@@ -85,7 +85,7 @@ pub fn read_cluster(
          full. docs/autoscaling-rules.md explains it.",
     );
 
-    let mut policy = Policy { records, scales_on_errors, ..read_policy(input, resolve) };
+    let mut policy = Policy { scales_on_errors, records, ..read_policy(input, resolve) };
     spec.clone = read_clone(input, resolve);
     policy.release = read_release(input);
     policy.snapshots.keep = read_kept_snapshots(input);

@@ -114,7 +114,7 @@ async fn a_command_runs_although_another_controller_finishes_the_unfinished_oper
 async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
     for crashes_at in ["POST", "GET"] {
         let mut next = Stage::new(false).interrupted_by(cluster(false)).await;
-        next.until("created", |c| c.observation().is_some_and(|seen| has_unfinished(seen))).await;
+        next.until("created", |c| c.observation().is_some_and(has_unfinished)).await;
         next.send(run(0, Change::Up(1))).await;
         next.until("booting", |c| c.operation.as_ref().is_some_and(|o| o.droplet().is_some()))
             .await;

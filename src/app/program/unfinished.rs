@@ -129,7 +129,7 @@ fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<Advice
         let cluster = &after.spec.name;
         match &event.kind {
             EventKind::OperationDropped(kind) => {
-                lines.push(not_started(kind.words().name, cluster))
+                lines.push(not_started(kind.words().name, cluster));
             }
             EventKind::OperationEnded { kind, outcome, .. }
                 if kind.needs_no_lock() && !outcome.is_done() =>

@@ -43,9 +43,10 @@ pub(crate) async fn check_by_login(
     let probe = try_probe(ssh, base).await;
     if let Err(ProbeFailure::Login(error)) = &probe {
         let problem = format!("cannot log in to {name}: {error}");
-        let solution = match login.user_advice(error) {
-            Some(advice) => advise!("Try {}. {advice}", dropscale("ssh")),
-            None => advise!("Try {}", dropscale("ssh")),
+        let solution = if let Some(advice) = login.user_advice(error) {
+            advise!("Try {}. {advice}", dropscale("ssh"))
+        } else {
+            advise!("Try {}", dropscale("ssh"))
         };
         let failure = about_base(Level::Warning, problem, "Nothing was checked there.", solution);
         return LoginChecks { diagnoses: vec![failure], surveys: Vec::new() };

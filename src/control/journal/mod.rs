@@ -2,7 +2,7 @@
 //! line of JSON per step of an operation. No decision reads it, and scaling continues if it cannot
 //! be written.
 //!
-//! [`Journal`] records operations, `steps` finds out what is new in an operation, [`Record`] is a
+//! [`Journal`] records operations, `steps` finds out what is new in an operation, `Record` is a
 //! line, [`JournalWriter`] writes lines from its own thread, `file` rotates the files, and [`read`]
 //! reads them.
 
@@ -147,7 +147,7 @@ impl Journal {
         if let Some(decision) = operation.decision()
             && let Some(why) = operation.explanation()
         {
-            let record = Record::from_decision(&cluster, decision, why, operation.kind());
+            let record = Record::from_decision(&cluster, decision, &why, operation.kind());
             writer.write(Record { account: account.clone(), ..record });
         }
 

@@ -110,12 +110,12 @@ impl Record {
     pub(super) fn from_decision(
         cluster: &str,
         decision: &Decision,
-        why: Explanation,
+        why: &Explanation,
         kind: Kind,
     ) -> Self {
         Self {
             kind: Some(kind.key().to_owned()),
-            text: Some(decision.sentence(&why).plain()),
+            text: Some(decision.sentence(why).plain()),
             reason: Some(why.cause.plain()),
             decision: serde_json::to_value(decision).ok(),
             ..Self::new(decision.at, cluster, RecordKind::Evaluation)

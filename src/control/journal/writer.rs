@@ -133,7 +133,7 @@ mod tests {
             count: 1,
             serving,
         };
-        Record::from_decision("web", &decision, decision.explain(None), Kind::Up)
+        Record::from_decision("web", &decision, &decision.explain(None), Kind::Up)
     }
 
     /// `flush` gives up sooner than a busy machine may need.

@@ -1,4 +1,4 @@
-//! What comes next for a [`Goal`]: [`next`] answers with do, wait, blocked or done. The driver of
+//! What comes next for a [`Goal`]: `next` answers with do, wait, blocked or done. The driver of
 //! the commands and the loop of the service act on that answer, and dry runs, `status` and
 //! notifications show it. This module does no I/O and has no clock.
 //!

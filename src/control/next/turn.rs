@@ -64,7 +64,7 @@ pub(crate) enum Turn {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Overload {
     pub load: String,
-    pub obstacle: Obstacle,
+    pub(crate) obstacle: Obstacle,
     /// How many clones a person should add.
     pub clones: usize,
     /// The limit that prevents adding those clones.
@@ -92,7 +92,7 @@ impl ToAdvice for Obstacle {
 }
 
 impl Overload {
-    pub fn new(
+    pub(crate) fn new(
         load: String,
         obstacle: Obstacle,
         droplets: &[DropletId],

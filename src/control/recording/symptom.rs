@@ -69,7 +69,7 @@ impl Symptom {
 /// older recordings have, too.
 pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let mut sightings = Vec::new();
-    for finding in cluster.findings().iter() {
+    for finding in cluster.findings() {
         let symptom = match finding.kind {
             FindingKind::Off => Symptom::Off,
             FindingKind::DiskFull { .. } => Symptom::DiskFull,

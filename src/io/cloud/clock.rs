@@ -30,7 +30,7 @@ impl Clock for SystemClock {
 pub struct WrongClock(SignedDuration);
 
 impl WrongClock {
-    /// Checks the result of [`ServerClock::offset`].
+    /// Checks the result of `ServerClock::offset`.
     pub fn check(offset: Option<SignedDuration>) -> Option<Self> {
         offset.filter(|offset| offset.abs() > SignedDuration::from_secs(30)).map(Self)
     }

@@ -29,7 +29,7 @@ pub struct LogBatch {
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     /// The number of droplets that have not sent their existing lines yet.
     pub pending: usize,
-    /// The number of droplets beyond [`super::MAX_DROPLETS`].
+    /// The number of droplets beyond `MAX_DROPLETS`.
     pub left_out: usize,
 }
 

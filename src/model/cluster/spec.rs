@@ -14,7 +14,7 @@ pub struct ClusterSpec {
     pub base_droplet: String,
     /// The snapshot's name or id.
     pub snapshot: String,
-    /// The start of clone names. Valid according to [`super::check_prefix`].
+    /// The start of clone names. Valid according to `check_prefix`.
     pub clone_prefix: String,
     /// The load balancer's name or id. Empty if the cluster has none.
     pub load_balancer: String,

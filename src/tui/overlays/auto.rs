@@ -228,7 +228,7 @@ impl AutoDialog {
                 lines.extend(plan.warnings.texts().iter().map(|text| warning(text, context)));
             }
             Some(Err(refusal)) => {
-                lines.push(warning(&context.advise(&context.cluster.explain(&refusal)), context));
+                lines.push(warning(context.advise(&context.cluster.explain(&refusal)), context));
             }
             None => {}
         }

@@ -20,7 +20,7 @@ use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState, Event, EventKind};
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed};
+use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Observation, Stage, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 use crate::util::amount::plural;
@@ -332,7 +332,7 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
 
 /// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
 pub(super) fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
-    let is_only_stuck = cluster.observation().is_some_and(|seen| seen.is_only_stuck());
+    let is_only_stuck = cluster.observation().is_some_and(Observation::is_only_stuck);
     let kind = problem.finding_kind();
     is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
 }

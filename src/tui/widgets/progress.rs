@@ -51,13 +51,7 @@ impl<'a> RunningOperation<'a> {
         if is_release_step && let Some(release) = describe_release(context) {
             title = release;
         }
-        Some(Self {
-            state: Cow::Borrowed(operation),
-            title,
-            is_release_step,
-            kind: kind,
-            machine: None,
-        })
+        Some(Self { state: Cow::Borrowed(operation), title, is_release_step, kind, machine: None })
     }
 
     /// Returns the operation of another machine.

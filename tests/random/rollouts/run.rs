@@ -400,7 +400,7 @@ impl Stage {
         }
         controller.reboot_series(&mut series, RebootMethod::Graceful, Arc::new(|_| {})).await?;
         match series.failed {
-            Some(state) => Err(ReleaseError::Blocked(state.outcome.unwrap().text().to_owned())),
+            Some(state) => Err(ReleaseError::Blocked(state.outcome.unwrap().text().clone())),
             None => Ok(()),
         }
     }

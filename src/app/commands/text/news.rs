@@ -57,7 +57,7 @@ impl News<'_> {
     /// Adds a line for overload or slowness. Errors and outages are reported in lines of their own.
     fn add_harm(&mut self) {
         if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) = self.assessment.harm {
-            self.add(Rank::Harm, &format!("{}: {}", harm.title(), harm.evidence()));
+            self.add(Rank::Harm, format!("{}: {}", harm.title(), harm.evidence()));
         }
     }
 
@@ -121,9 +121,9 @@ impl News<'_> {
         if !matches!(release.step, NextStep::Blocked(_)) {
             self.add(rank, &advise!("Release: {}", release.text));
         }
-        self.add(rank, &release.serving());
+        self.add(rank, release.serving());
         if let Some(running) = Rollout::running(observation, spec, policy) {
-            self.add(rank, &running.current_advice());
+            self.add(rank, running.current_advice());
         }
     }
 
@@ -132,7 +132,7 @@ impl News<'_> {
         let CapacityEstimate { traffic, serving, .. } = capacity;
 
         if capacity.is_outdated() {
-            return self.add(Rank::Steady, &format!("Requests: {}", format_rate(traffic.rate)));
+            return self.add(Rank::Steady, format!("Requests: {}", format_rate(traffic.rate)));
         }
 
         let requests = match capacity.credible_total() {
@@ -143,17 +143,17 @@ impl News<'_> {
             ),
             None => format_rate(traffic.rate),
         };
-        self.add(Rank::Steady, &format!("Requests: {requests}. {}", capacity.describe_room()));
+        self.add(Rank::Steady, format!("Requests: {requests}. {}", capacity.describe_room()));
     }
 
     fn add_notes(&mut self) {
         let StatusValues { evaluation, spec, scales_here, .. } = self.values;
         let Evaluation { observation, decision, policy, .. } = evaluation;
         if let Some(forecast) = decision.forecast {
-            self.add(Rank::Steady, &format!("Forecast: {forecast}"));
+            self.add(Rank::Steady, format!("Forecast: {forecast}"));
         }
         if let Some(why) = UnusedForecast::find(decision, observation, policy) {
-            self.add(Rank::Note, &format!("Forecast: not in use, because {why}"));
+            self.add(Rank::Note, format!("Forecast: not in use, because {why}"));
         }
 
         if !scales_here

@@ -96,8 +96,8 @@ pub async fn bring_into_service(
 
     match undo_addition(work, clone).await {
         Ok(_) if stop.is_refusal() => Err(stop),
-        Ok(undone) => Err(stop.and(&undone.text())),
-        Err(undo_error) => Err(stop.and(&undo_error.text()).with_cause_of(&undo_error)),
+        Ok(undone) => Err(stop.and(undone.text())),
+        Err(undo_error) => Err(stop.and(undo_error.text()).with_cause_of(&undo_error)),
     }
 }
 

@@ -62,10 +62,12 @@ pub async fn end_interrupted(run: &Run) -> Option<OperationError> {
         OperationError::failed(FailureClass::Health, "interrupted while `clone.check` was failing");
     for droplet in &failing {
         let name = &droplet.member.droplet.name;
-        failure = failure.and(match results.next() {
-            Some(Ok(sentence)) => sentence,
-            _ => advise!("The next operation may put {name} back unless you detach it"),
-        });
+        let sentence = if let Some(Ok(sentence)) = results.next() {
+            sentence
+        } else {
+            advise!("The next operation may put {name} back unless you detach it")
+        };
+        failure = failure.and(sentence);
     }
     Some(failure)
 }

@@ -107,7 +107,7 @@ fn describe(rollout: &Rollout<'_>, base: &Member) -> PlanText {
         lines.push(format!("{text}.").into());
     }
     lines.extend(describe_effort(rollout));
-    PlanText { lines, remarks: Some(remarks(rollout).into()), outline: None }
+    PlanText { lines, remarks: Some(remarks(rollout)), outline: None }
 }
 
 fn outline(deployment: &Deployment, rollout: &Rollout<'_>, base: &Member) -> Outline {

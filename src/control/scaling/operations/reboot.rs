@@ -244,7 +244,7 @@ async fn reboot_in_service(
         work.enter(Phase::Cleanup);
         return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
             Ok(_) if stop.is_refusal() => Err(stop),
-            Ok(back) => Err(stop.and(&back.text())),
+            Ok(back) => Err(stop.and(back.text())),
             Err(error) => Err(stop.and(how_to_put_back()).with_cause_of(&error)),
         };
     }

@@ -256,7 +256,7 @@ impl Run {
         let snapshot_report = Box::pin(delete_old_snapshots(&start, observation)).await;
         if let Err(error) = release_tags::end_release(&start, observation).await {
             return Err(match &snapshot_report {
-                Some(report) => error.and(&capitalize(report)),
+                Some(report) => error.and(capitalize(report)),
                 None => error,
             });
         }

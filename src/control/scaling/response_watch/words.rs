@@ -79,15 +79,15 @@ impl ResponseWatch {
 
         let clones = self.last_droplets();
         let command = observation.command_for("detach", clones.first()?);
-        Some(message.and(match clones {
-            [clone] => {
-                advise!("If {} fails its requests, take it out with {}", clone.name, command)
-            }
-            _ => advise!(
+        let advice = if let [clone] = clones {
+            advise!("If {} fails its requests, take it out with {}", clone.name, command)
+        } else {
+            advise!(
                 "If the new clones fail their requests, take each of them out, starting with {}",
                 command
-            ),
-        }))
+            )
+        };
+        Some(message.and(advice))
     }
 
     fn describe_rise(

@@ -166,6 +166,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Starts from what the caller has just read.
+    #[must_use]
     pub fn with_observation(self, observation: Option<Arc<Observation>>) -> Self {
         Self { is_current: observation.is_some(), observation, ..self }
     }
@@ -348,7 +349,7 @@ impl<'a> Driver<'a> {
             return Err(DriverError::Unauthorized(error));
         }
 
-        self.report_once("unread", &format!("{}. Retrying", error.explain()));
+        self.report_once("unread", format!("{}. Retrying", error.explain()));
         check_patience(&mut self.unread_since, error.explain().into())?;
         self.sleep(self.controller.spec.timing.poll).await
     }

@@ -85,7 +85,7 @@ impl Driver<'_> {
             match reading {
                 Reading::Fine | Reading::Unknown => {
                     if let Some(remark) = watch.server_errors().remark() {
-                        self.report_once("unknown", &start_sentence(remark, Some(observation)));
+                        self.report_once("unknown", start_sentence(remark, Some(observation)));
                     }
                     return Ok(());
                 }

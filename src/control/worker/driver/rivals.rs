@@ -51,7 +51,7 @@ impl Driver<'_> {
             }
 
             has_had_rival = true;
-            self.report_once("rival", &rival.describe_rival(&member.droplet.name, observation.at));
+            self.report_once("rival", rival.describe_rival(&member.droplet.name, observation.at));
             self.sleep(observation.refresh_interval(spec.timing.poll)).await?;
         }
     }

@@ -90,7 +90,7 @@ impl Driver<'_> {
     fn warn_of_load(&mut self, warning: &str) {
         if !self.has_warned_of_load {
             self.has_warned_of_load = true;
-            self.remark(&capitalize(warning));
+            self.remark(capitalize(warning));
         }
     }
 

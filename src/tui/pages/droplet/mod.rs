@@ -108,7 +108,7 @@ impl DropletPage {
             let mut problems: Vec<(Level, Advice)> = Vec::new();
             for finding in findings.filter(|finding| finding.droplet == Some(self.id)) {
                 let is_worked_on = context.is_worked_on(self.id);
-                let text = if is_worked_on { finding.what().into() } else { finding.message() };
+                let text = if is_worked_on { finding.what() } else { finding.message() };
                 problems.push((finding.level(), text));
             }
             if let Some(observation) = context.cluster.observation()

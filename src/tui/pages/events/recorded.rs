@@ -105,8 +105,8 @@ pub fn heading(incident: &Incident) -> Event {
 
 /// Returns the steps of an incident as events, the newest first.
 pub fn steps(incident: &Incident) -> Vec<Event> {
-    let steps = incident.steps.iter().cloned().map(|IncidentStep { at, level, droplet, text }| {
-        (at, EventKind::Finding { level, droplet, text: restore_advice(&text) })
+    let steps = incident.steps.iter().map(|&IncidentStep { at, level, droplet, ref text }| {
+        (at, EventKind::Finding { level, droplet, text: restore_advice(text) })
     });
     assign_ids(STEP, steps)
 }

@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 
 use super::Panel;
 use crate::control::backtest::savings::mean_price;
-use crate::model::cluster::{Sample, Series, elapsed};
+use crate::model::cluster::{Observation, Sample, Series, elapsed};
 use crate::model::policy::droplets_as_planned;
 use crate::tui::format::{age, at_least};
 use crate::tui::theme::MetricLimits;
@@ -44,7 +44,7 @@ fn stretches(context: &Context, end: Timestamp) -> Vec<Stretch> {
 
 fn counts_from_records(context: &Context) -> Vec<Sample> {
     let log = &context.cluster.log;
-    let current = context.cluster.observation().map_or(0, |seen| seen.count());
+    let current = context.cluster.observation().map_or(0, Observation::count);
     // Scaling may fail, so its result is the count from which the next record starts.
     let results = log.iter().skip(1).map(|next| next.from).chain([current]);
     log.iter()

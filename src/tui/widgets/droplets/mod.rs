@@ -113,7 +113,7 @@ impl<'a> DropletTable<'a> {
 
     /// Returns the height with one row for each droplet.
     pub fn height(&self, frame: &Frame) -> u16 {
-        let unfiltered = self.context.cluster.observation().map_or(0, |seen| seen.count());
+        let unfiltered = self.context.cluster.observation().map_or(0, Observation::count);
         let count = self.members.len().max(unfiltered.clamp(1, KEPT_BY_FILTER));
         let around = if has_border(frame) { 3 } else { 2 };
         u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)

@@ -61,7 +61,7 @@ pub async fn report_deletion(
         .partition(|snapshot| listed.iter().any(|image| image.id == snapshot.image.id));
     if !deleted.is_empty() {
         let names = UnneededSnapshot::names(deleted);
-        print_note(&format!("Deleted older snapshots: {names}"), session, console);
+        print_note(format!("Deleted older snapshots: {names}"), session, console);
     }
     if has_succeeded && !remaining.is_empty() {
         let names = UnneededSnapshot::names(remaining);

@@ -37,9 +37,8 @@ impl DeployCommand<'_> {
                 );
             }
             (Err(ReleaseError::NotInUse), Some(observation)) => {
-                let text = self
-                    .describe_failure(deployment, observation)
-                    .with_remarks(&aftermath.remark());
+                let text =
+                    self.describe_failure(deployment, observation).with_remarks(aftermath.remark());
                 return self.report(json!({}), Exit::Failed, &text, None, observation);
             }
             (Err(ReleaseError::Refused(refusal)), Some(observation)) if deployment.is_fresh => {

@@ -339,7 +339,7 @@ impl<'a> Init<'a> {
     fn with_unsaved_flags(&self, message: Advice) -> Advice {
         match &self.user_change {
             Some(change) => change.add_flag(message),
-            None => message.to_owned(),
+            None => message.clone(),
         }
     }
 

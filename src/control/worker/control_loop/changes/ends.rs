@@ -29,7 +29,7 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
         events.push(EventKind::FindingResolved { droplet: None, text: text.into() });
     }
 
-    for finding in previous.findings().iter() {
+    for finding in previous.findings() {
         if matches!(finding.kind, FindingKind::TakenOut)
             && let Some(member) = finding.droplet.and_then(|id| observation.member(id))
             && member.attached

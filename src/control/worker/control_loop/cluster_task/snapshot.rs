@@ -96,11 +96,12 @@ impl ClusterTask<'_> {
         };
 
         let state = &self.state;
-        let advice = match (&end.errors[..], state.observation()) {
-            ([OperationError::Refused(refusal)], Some(observation)) => {
-                deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
-            }
-            _ => advise!("{}. {}", *text, deployment.advise_release()),
+        let advice = if let ([OperationError::Refused(refusal)], Some(observation)) =
+            (&end.errors[..], state.observation())
+        {
+            deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
+        } else {
+            advise!("{}. {}", *text, deployment.advise_release())
         };
         *text = advice.into();
     }
