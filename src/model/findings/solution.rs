@@ -5,7 +5,7 @@ use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, Setting, St
 use crate::util::advice::{self, dropscale};
 
 impl Finding {
-    /// Returns the finding's command as a `Remedy`. The public `Finding` only stores its text.
+    /// Returns the finding's command as a `Remedy`, which the interface can show as a key.
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         let line = self.command.clone()?;
         Some(match (&self.kind, self.droplet) {

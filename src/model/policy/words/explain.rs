@@ -249,7 +249,7 @@ impl ToAdvice for Decision {
     }
 }
 
-/// Writes the decision for a program that uses the library. Its commands have no flags.
+/// Writes the decision as a sentence. Its commands have no flags, so outputs use `ToAdvice` instead.
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.to_advice().plain())
