@@ -37,7 +37,7 @@ fn all_encodings_give_the_same_trace() {
 #[test]
 fn characters_that_windows_1252_loses_change_no_number() {
     for text in [
-        "Heure;Accès\n2026-03-02 10:00;1\u{a0}200\n2026-03-02 10:01;1\u{a0}800\n",
+        "Heure;Requêtes\n2026-03-02 10:00;1\u{a0}200\n2026-03-02 10:01;1\u{a0}800\n",
         "Zeit;Zugriffe\n2026-03-02 10:00;1’200\n2026-03-02 10:01;1’800\n",
         "Zeit;rps\n2. März 2026 10:00;20\n2.\u{a0}März\u{a0}2026 10:01;30\n",
         "time (µs),rps\n0,20\n60000000,30\n",
@@ -46,6 +46,37 @@ fn characters_that_windows_1252_loses_change_no_number() {
         assert_eq!(rates(&trace), [20.0, 30.0], "{text}");
         assert_eq!(trace, read(text).unwrap(), "{text}");
     }
+}
+
+#[test]
+fn a_file_in_windows_1252_gives_the_same_trace_or_is_refused_for_its_encoding() {
+    let titles = [
+        "Requêtes_/_s",
+        "requests_per_second",
+        "requests_per_minute",
+        "web_rps",
+        "_rps_",
+        "response_time;rps",
+        "Accès",
+        "Zugriffe_für_web",
+    ];
+    let cells = ["9000", "9000\u{a0}", "9.0\u{a0}K", "9\u{a0}000"];
+    let mut refusals = 0;
+    for title in titles {
+        for (gap, cell) in
+            [" ", "\u{a0}", "–", "“"].into_iter().flat_map(|gap| cells.map(|cell| (gap, cell)))
+        {
+            let values = vec![cell; title.split(';').count()].join(";");
+            let title = title.replace('_', gap);
+            let text =
+                format!("Date;{title}\n2026-03-02 10:00;{values}\n2026-03-02 10:05;{values}\n");
+            match read_windows_1252(&text) {
+                Err(error) if error.ends_with("Save the file as UTF-8") => refusals += 1,
+                trace => assert_eq!(trace, read_bytes(text.as_bytes()), "{text}"),
+            }
+        }
+    }
+    assert!(refusals > 0);
 }
 
 #[test]

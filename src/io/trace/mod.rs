@@ -9,6 +9,7 @@
 mod access_log;
 mod calendar;
 mod date;
+mod encoding;
 mod kinds;
 mod number;
 mod options;

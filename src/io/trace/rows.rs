@@ -10,6 +10,7 @@ use csv::StringRecord;
 use fnv::FnvHasher;
 use jiff::Timestamp;
 
+use super::encoding::{blame_encoding, check_encoding};
 use super::number::{self, find_mark, is_missing};
 use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
 use super::request_table::RequestTable;
@@ -51,6 +52,7 @@ pub fn read(
     let rest = iter::from_fn(|| next_row(&mut reader).transpose())
         .filter(|row| row.as_ref().map_or(true, is_wanted));
 
+    check_encoding(&head)?;
     if let Some(table) = TraceTable::find_dated(&head)
         && let Some(mut requests) = RequestTable::detect(&table, options)?
     {
@@ -64,7 +66,7 @@ pub fn read(
         return Ok((requests.into_trace(options)?, source));
     }
 
-    let table = TraceTable::find(&head)?;
+    let table = TraceTable::find(&head).map_err(|error| blame_encoding(error, &head))?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
     let names = ColumnNames::of(&table);
 

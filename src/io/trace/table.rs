@@ -180,7 +180,7 @@ impl TitleRank {
 #[derive(Debug, Clone, Copy)]
 pub struct TraceTable<'a> {
     /// The rows above the data, which have headings and the titles of columns.
-    titles: &'a [TraceRow],
+    pub titles: &'a [TraceRow],
     pub rows: &'a [TraceRow],
 }
 
