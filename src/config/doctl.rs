@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use secrecy::SecretString;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::environment::Environment;
 use super::file::read_text;
@@ -22,8 +23,10 @@ pub const DEFAULT_CONTEXT: &str = "default";
 struct DoctlConfig {
     /// The token of the context "default".
     access_token: Option<String>,
-    /// The tokens of all other contexts.
-    auth_contexts: Option<BTreeMap<String, Option<String>>>,
+    /// The tokens of all other contexts. doctl has stored names with a dot as nested maps, which must
+    /// not hide the other tokens.
+    #[serde(default)]
+    auth_contexts: Value,
     context: Option<String>,
 }
 
@@ -31,13 +34,13 @@ impl DoctlConfig {
     /// Returns the token of a context, unless it is missing or empty.
     fn token(&self, context: &str) -> Option<&str> {
         let token = if context == DEFAULT_CONTEXT {
-            &self.access_token
+            self.access_token.as_deref()
         } else {
-            let contexts = self.auth_contexts.as_ref()?;
+            let contexts = &self.auth_contexts;
             // doctl stores the names in lower case.
-            contexts.get(context).or_else(|| contexts.get(&context.to_lowercase()))?
+            contexts.get(context).or_else(|| contexts.get(context.to_lowercase()))?.as_str()
         };
-        token.as_deref().map(str::trim).filter(|token| !token.is_empty())
+        token.map(str::trim).filter(|token| !token.is_empty())
     }
 }
 
@@ -122,7 +125,7 @@ pub fn find(
         return Ok(None);
     }
 
-    let contexts = config.auth_contexts.iter().flat_map(BTreeMap::keys);
+    let contexts = config.auth_contexts.as_object().into_iter().flat_map(serde_json::Map::keys);
     let mut known: Vec<&str> = contexts.map(String::as_str).collect();
     known.push(DEFAULT_CONTEXT);
     let suggestion = did_you_mean(name, known.iter().copied());
@@ -172,7 +175,20 @@ mod tests {
             (config.access_token.as_deref(), config.context.as_deref()),
             (Some("dop_v1_a"), Some("team-b"))
         );
-        let contexts = [("c".to_owned(), None), ("team-b".to_owned(), Some("dop_v1_b".to_owned()))];
-        assert_eq!(config.auth_contexts, Some(contexts.into()));
+        assert_eq!((config.token("team-b"), config.token("c")), (Some("dop_v1_b"), None));
+    }
+
+    #[test]
+    fn contexts_of_another_shape_hide_no_token() {
+        for contexts in ["[]", "\"\"", "~", "{ me@example: { com: dop_v1_b }, 7: 8 }"] {
+            let text = format!(
+                "access-token: dop_v1_a
+auth-contexts: {contexts}
+"
+            );
+            let config: DoctlConfig = serde_saphyr::from_str(&text).unwrap();
+            assert_eq!(config.token(DEFAULT_CONTEXT), Some("dop_v1_a"), "{contexts}");
+            assert_eq!(config.token("me@example"), None);
+        }
     }
 }

@@ -88,7 +88,7 @@ fn a_broken_file_of_doctl_shows_no_token() {
             ("access-token: *§\n", "(line 1)"),
             ("access-token: §\naccess-token: §\n", "(line 2)"),
             ("access-token: §\ncontext: [a]\n", "(line 2)"),
-            ("auth-contexts: §\n", "(line 1)"),
+            ("auth-contexts: §\n", "contexts: default"),
             ("auth-contexts:\n  §:\n", "contexts: [token], default"),
         ],
     );
