@@ -7,6 +7,7 @@ use super::{Scenario, size};
 use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 use crate::util::input::read_small_file;
 use crate::util::text::group_digits;
+use crate::util::token::hide_tokens;
 
 /// The most droplets at the start of a scenario. Each keeps its metrics in memory.
 const MAX_DROPLETS: usize = 10_000;
@@ -104,7 +105,8 @@ impl Scenario {
     /// Parses a scenario. `name` is used in errors.
     pub fn parse(text: &str, name: &str) -> Result<Self, ScenarioError> {
         let invalid = |problem: String| ScenarioError::Invalid { name: name.to_owned(), problem };
-        let scenario: Self = toml::from_str(text).map_err(|error| invalid(error.to_string()))?;
+        let scenario: Self =
+            toml::from_str(text).map_err(|error| invalid(hide_tokens(&error.to_string())))?;
         scenario.check().map_err(invalid)?;
         Ok(scenario)
     }

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use dropscale::cluster::ToAdvice;
 use dropscale::config::{Environment, Flags, load, token};
+use dropscale::simulator::Scenario;
+use dropscale::tui::Theme;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
@@ -91,6 +93,21 @@ fn a_broken_file_of_doctl_shows_no_token() {
             ("auth-contexts: §\n", "contexts: default"),
             ("auth-contexts:\n  §:\n", "contexts: [token], default"),
         ],
+    );
+}
+
+#[test]
+fn a_file_with_a_token_that_is_given_as_a_scenario_or_theme_shows_none() {
+    let cases = [("API_TOKEN=§\n", "line 1"), ("token = '§'\n", "line 1")];
+    assert_hidden(
+        |home, text| {
+            Scenario::load(&write(home.join("s.toml"), text)).err().map(|it| it.to_string())
+        },
+        &cases,
+    );
+    assert_hidden(
+        |home, text| Theme::load(&write(home.join("t.toml"), text)).err().map(|it| it.to_string()),
+        &cases,
     );
 }
 

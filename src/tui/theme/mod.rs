@@ -15,6 +15,7 @@ use crate::model::cluster::{Busy, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
 use crate::util::suggest::did_you_mean;
+use crate::util::token::hide_tokens;
 use colors::{BOLD, COLOUR_BLIND, DEFAULT, DIM, HIGH_CONTRAST, PLAIN};
 
 /// The number of colours that a terminal supports.
@@ -135,7 +136,7 @@ pub enum ThemeError {
     /// The file cannot be read.
     #[error("cannot read the theme {path}: {error}")]
     Unreadable { path: String, error: std::io::Error },
-    #[error("invalid theme {path}: {error}")]
+    #[error("invalid theme {path}: {}", hide_tokens(&error.to_string()))]
     Invalid {
         path: String,
         /// The error, with its place in the file.
