@@ -20,7 +20,7 @@ use crate::control::worker::{
     start_reviews,
 };
 use crate::io::cloud::Cloud;
-use crate::model::cluster::{Advice, ClusterSpec, elapsed};
+use crate::model::cluster::{ClusterSpec, elapsed};
 use crate::model::findings::Notice;
 
 /// How long operations may take to release their locks when the service stops.
@@ -227,15 +227,19 @@ impl<'a> Clusters<'a> {
         Some(record_live(Arc::clone(recorder), handle.state.clone(), source, clock, reloaded))
     }
 
-    /// Stops all control loops. Returns a line for each operation that remains unfinished.
-    pub async fn stop(self) -> Vec<Advice> {
+    /// Stops all control loops. Logs a line for each operation that remains unfinished.
+    pub async fn stop(self) {
         let running = self.running.borrow().clone();
         let stop = async |cluster: &Arc<Running>| {
             let before = cluster.state();
             cluster.handle.stop(STOP_TIMEOUT).await;
-            unfinished(&before, &cluster.state())
+            // With the cluster's name, the log adds `--cluster` to the command that finishes it.
+            let name = &cluster.config.cluster().spec.name;
+            for line in unfinished(&before, &cluster.state()) {
+                tracing::warn!(cluster = name, message = line.for_log());
+            }
         };
-        join_all(running.iter().map(stop)).await.concat()
+        join_all(running.iter().map(stop)).await;
     }
 
     /// Describes the state of each cluster in a few words.

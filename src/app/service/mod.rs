@@ -155,9 +155,7 @@ impl<'a> Service<'a> {
 
     async fn stop(self) {
         supervisor::notify("STOPPING=1");
-        for line in self.clusters.stop().await {
-            tracing::warn!(message = line.for_log());
-        }
+        self.clusters.stop().await;
         tracing::info!("Stopped");
     }
 

@@ -416,16 +416,14 @@ fn an_interrupted_operation_is_logged_and_can_be_continued() {
     let mut scenario = scenario(1, 0.9);
     scenario.boot.stuck = 1.0;
     let api = Api::of(&scenario);
-    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    let mut service = Service::start(&api, &cluster("web", "web"), &["--all"]);
     service.wait_for("Scale-up started");
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
     poll::until("poll of the new clone", || api.droplets().len() == 3 && is_polled());
     let lines = service.stop();
     let text = "Unfinished in web: adding web002";
-    assert!(
-        lines.iter().any(|line| line["message"].as_str().unwrap().starts_with(text)),
-        "{lines:#?}"
-    );
+    let mut messages = lines.iter().map(|line| line["message"].as_str().unwrap());
+    assert!(messages.any(|it| it.starts_with(text) && it.contains(" --cluster web")), "{lines:#?}");
     assert!(api.tags("base", "dropscale:claim:").is_empty(), "the lock is released");
     assert_eq!(
         api.tags("web002", "dropscale:pending:").len(),
