@@ -304,7 +304,7 @@ impl<'a> Operator<'a> {
         drop(driver);
 
         session.flush_journal(console);
-        repeat_remarks(&mut self.controller, console);
+        repeat_remarks(&mut self.controller, &session.command_flags, console);
         // Other machines only see that a drain has failed, so its error is shown here.
         for error in self.controller.drain_errors() {
             console.warn(&safe(error, console.style));

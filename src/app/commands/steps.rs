@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::screen::{Board, Row, StepEnd};
 use crate::app::program::signals::is_stopping;
@@ -243,10 +244,10 @@ fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -
 }
 
 /// Repeats the controller's remarks as warnings, since the board soon overwrites a status.
-pub fn repeat_remarks(controller: &mut Controller, console: Console) {
+pub fn repeat_remarks(controller: &mut Controller, flags: &ClusterFlags, console: Console) {
     for remark in controller.take_remarks() {
         if console.has_board() {
-            console.warn(&safe(&remark, console.style));
+            console.warn(&safe(&flags.complete(remark), console.style));
         }
     }
 }

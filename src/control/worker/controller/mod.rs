@@ -35,7 +35,9 @@ use crate::control::scaling::{
 };
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::io::hook::Hooks;
-use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
+use crate::model::cluster::{
+    Advice, ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing,
+};
 use crate::model::findings::{CauseHistory, findings, other_limits};
 use crate::model::policy::{
     Assessment, Decision, ForecastMode, LoadDiagnosis, Past, Policy, Reason, Refusal,
@@ -59,7 +61,7 @@ pub struct Controller {
     /// The cluster as a driver has last read it.
     pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
     /// A driver's messages that still matter after it has ended.
-    pub(super) remarks: Vec<String>,
+    pub(super) remarks: Vec<Advice>,
     pub(super) nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
@@ -164,7 +166,7 @@ impl Controller {
         self.observed.subscribe()
     }
 
-    pub(crate) fn take_remarks(&mut self) -> Vec<String> {
+    pub(crate) fn take_remarks(&mut self) -> Vec<Advice> {
         std::mem::take(&mut self.remarks)
     }
 

@@ -596,7 +596,6 @@ impl<'a> Driver<'a> {
     pub(super) fn remark(&mut self, text: impl Into<Advice>) {
         let text = text.into();
         (self.say)(&text);
-        let text = text.plain();
         if !self.controller.remarks.contains(&text) {
             self.controller.remarks.push(text);
         }

@@ -330,7 +330,7 @@ impl DeployCommand<'_> {
             suspects.keep_removed(observation, session);
         }
         steps.show_end(&end);
-        repeat_remarks(controller, console);
+        repeat_remarks(controller, &session.command_flags, console);
         session.flush_journal(console);
         end
     }
