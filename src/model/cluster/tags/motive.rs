@@ -1,4 +1,4 @@
-//! Why the cluster was scaled. The rule chooses a [`Motive`], a scaling record stores it as the released
+//! Why the cluster was scaled. The rule chooses a [`Motive`], a scaling record stores it as a
 //! [`RecordedReason`], and later decisions read it back.
 
 use super::scalings::RecordedReason;

@@ -95,7 +95,7 @@ impl PacedStep {
     }
 }
 
-/// `NextStep` is released and has no variant for a postponed step, so that is reported as one of its waits.
+/// Leaves out the load, for those who only ask whether the step can be made, or what it waits for.
 impl From<PacedStep> for NextStep {
     fn from(paced: PacedStep) -> Self {
         match paced {
