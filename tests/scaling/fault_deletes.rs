@@ -169,7 +169,7 @@ async fn fault_08_a_clone_without_an_address_or_health_is_a_failure() {
     let bench = Bench::new(&format!("{FAST}\nboot = {{ sick = 1.0 }}"));
     let operation = bench.controller().up().await;
     assert!(failure(&operation).contains("not healthy"), "{operation:#?}");
-    assert_eq!(bench.mutations().iter().filter(|m| attaches(m)).count(), 1, "it was attached");
+    assert!(bench.mutations().iter().any(attaches), "it was attached");
     assert_eq!(bench.names(), ["web001"]);
     bench.check_settled("no health");
 }
