@@ -186,19 +186,20 @@ fn the_short_journal_of_each_release_is_read_whole() {
     assert!(!journals.is_empty());
 
     for path in sample(4, journals) {
-        // `{id}` is the ID of a droplet.
-        assert_read_whole(&fs::read_to_string(path).unwrap().replace("{id}", "3164002"));
+        assert_read_whole(&fs::read_to_string(path).unwrap());
     }
 }
 
 fn assert_read_whole(journal: &str) {
+    // `{id}` must be a droplet of the account, or `history` hides the output of its hooks.
+    let api = Api::new(2, 0.25);
+    let journal = journal.replace("{id}", &api.id("web001").to_string());
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
     fs::create_dir_all(&state).unwrap();
-    fs::write(state.join("journal.jsonl"), journal).unwrap();
+    fs::write(state.join("journal.jsonl"), &journal).unwrap();
 
-    let output =
-        program(home.path(), &Api::new(2, 0.25).url, &["history", "--details"]).output().unwrap();
+    let output = program(home.path(), &api.url, &["history", "--details"]).output().unwrap();
     let documents = serde_json::Deserializer::from_slice(&output.stdout)
         .into_iter::<Value>()
         .map(Result::unwrap);
