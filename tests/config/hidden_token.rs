@@ -16,8 +16,8 @@ const CONFIG: &str = "token = \"§\"\n[clusters.web]\nmode = \"advise\"\napi_tok
 const ENV_FILE: &str = "CLUSTER_TAG=\"web\"\nAPI_TOKEN=§\nDIGITALOCEAN_TOKEN=\"§\"\nSNAPSHOT=s\n";
 const DOCTL: &str = "access-token: §\nauth-contexts:\n  work: §\n  old: \"§\"\ncontext: work\n";
 
-/// What a slip of the hand can put into a file.
-const SLIPS: &[&str] = &[
+/// What a typo can put into a file.
+const TYPOS: &[&str] = &[
     "", " ", "\t", "\n", "\r", "\"", "'", "\"\"\"", "'''", "“", "\u{a0}", "\\", "#", "=", ":",
     ": ", ".", ",", "[", "]", "{", "}", "$", "${", "*", "&", "!", "|", "? ", "- ", "§",
 ];
@@ -111,17 +111,17 @@ fn a_file_with_a_token_that_is_given_as_a_scenario_or_theme_shows_none() {
     );
 }
 
-/// Returns a text with a few slips, each of which may replace a character.
-fn with_slips(text: &'static str) -> impl Strategy<Value = String> {
-    let slip = (any::<Index>(), select(SLIPS), any::<bool>());
-    prop::collection::vec(slip, 1..4).prop_map(move |slips| {
+/// Returns the text with up to three typos. Each is inserted, or replaces a character.
+fn with_typos(text: &'static str) -> impl Strategy<Value = String> {
+    let typo = (any::<Index>(), select(TYPOS), any::<bool>());
+    prop::collection::vec(typo, 1..4).prop_map(move |typos| {
         let mut parts: Vec<String> = text.chars().map(String::from).collect();
-        for (index, slip, replaces) in slips {
+        for (index, typo, replaces) in typos {
             let part = index.get_mut(&mut parts);
             if replaces {
                 part.clear();
             }
-            part.push_str(slip);
+            part.push_str(typo);
         }
         parts.concat()
     })
@@ -131,10 +131,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(64, 2000)))]
 
     #[test]
-    fn no_slip_shows_a_token(
-        config in with_slips(CONFIG),
-        env_file in with_slips(ENV_FILE),
-        doctl in with_slips(DOCTL),
+    fn no_typo_shows_a_token(
+        config in with_typos(CONFIG),
+        env_file in with_typos(ENV_FILE),
+        doctl in with_typos(DOCTL),
     ) {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path();

@@ -19,7 +19,7 @@ use crate::jobs::workers;
 use crate::random::actors::run::queue_workers::local;
 use crate::release::driver::{MINUTE, cluster};
 
-/// Notes what it is asked for. Only the programs named `old` fail.
+/// Records the hooks that are called. Only the programs named `old` fail.
 #[derive(Debug, Default)]
 struct Witness {
     /// The commands that have run, without repetitions.

@@ -269,7 +269,8 @@ mod tests {
     fn only_a_phase_that_was_completed_has_a_tick() {
         let done = || Some(Outcome::Done("".into()));
         let failed = || Some(Outcome::Failed("".into()));
-        let (up, reboot) = (Kind::Up, Kind::Reboot);
+        let up = Kind::Up;
+        let reboot = Kind::Reboot;
 
         let booting = "✓ created ! booting ○ joined ○ healthy";
         assert_eq!(row(up, &[Create, Boot], None), booting);

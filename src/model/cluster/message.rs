@@ -24,7 +24,7 @@ impl Message {
         self.with_remarks(Advice::new(". ").then(sentence))
     }
 
-    /// Adds any number of sentences, each of which starts with the full stop of the previous one.
+    /// Appends remarks as they are. Each must start with ". ", which ends the previous sentence.
     #[must_use]
     pub(crate) fn with_remarks(mut self, remarks: impl Into<Advice>) -> Self {
         self.remarks.push(remarks);
