@@ -21,7 +21,8 @@ impl Author {
         // `user` can be missing, for example in a systemd timer.
         let user = user
             .map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);
-        Self { user: Some(user), host: Some(host_name()), pid: std::process::id(), run }
+        let host = host_name().to_string();
+        Self { user: Some(user), host: Some(host), pid: std::process::id(), run }
     }
 }
 

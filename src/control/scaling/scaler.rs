@@ -24,11 +24,18 @@ use crate::model::policy::Policy;
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
 
+/// Returns the name of this machine. It is only the default: code that writes or compares a tag
+/// uses the name that it was given, so that one process can simulate several machines.
+pub fn host_name() -> Arc<str> {
+    rustix::system::uname().nodename().to_string_lossy().into()
+}
+
 pub struct Scaler {
     cloud: Arc<dyn Cloud>,
     pub spec: Arc<ClusterSpec>,
     policy: Arc<Policy>,
     nonces: Nonces,
+    host: Arc<str>,
     stop: watch::Sender<bool>,
     steering: Steering,
     record_output: Option<OutputRecorder>,
@@ -46,10 +53,15 @@ impl Scaler {
             spec,
             policy,
             nonces,
+            host: host_name(),
             stop: watch::Sender::new(false),
             steering: Steering::default(),
             record_output: None,
         }
+    }
+
+    pub(crate) fn with_host(self, host: Arc<str>) -> Self {
+        Self { host, ..self }
     }
 
     pub(crate) fn recording_output(self, record_output: Option<OutputRecorder>) -> Self {
@@ -141,6 +153,7 @@ impl Scaler {
             is_retry: AtomicBool::new(matches!(operation.origin, Origin::Retry { .. })),
             operation,
             nonce,
+            host: Arc::clone(&self.host),
             health_checks: AsyncMutex::default(),
             droplet_list: AsyncMutex::default(),
             deleted: Mutex::default(),

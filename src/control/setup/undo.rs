@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future;
 
 use crate::control::observe::{MetricSelection, Observer};
-use crate::control::scaling::{Lease, Nonces, OperationError};
+use crate::control::scaling::{Lease, Nonces, OperationError, host_name};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
@@ -163,10 +163,9 @@ impl TagRemoval {
         nonces: &Nonces,
     ) -> Result<(), UndoError> {
         // Without a base droplet, no operation can start.
-        let lease = self
-            .observation
-            .base
-            .map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
+        let lease = self.observation.base.map(|base| {
+            Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces(), &host_name())
+        });
         let result = self.remove(cloud, spec, lease.as_ref()).await;
         if let Some(lease) = lease {
             lease.release().await;

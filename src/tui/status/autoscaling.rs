@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 use ratatui::style::Style;
 
-use crate::control::scaling::host_name;
 use crate::control::worker::{ClusterState, EventKind};
 use crate::model::cluster::{Presence, elapsed};
 use crate::model::policy::ScalingMode;
@@ -130,7 +129,7 @@ pub fn other_scaler(cluster: &ClusterState) -> Option<&Presence> {
 /// Returns true for a tag of this program. The name alone does not tell, because the service may
 /// run on the same machine.
 fn is_own(presence: &Presence, cluster: &ClusterState) -> bool {
-    if cluster.policy.mode == ScalingMode::Advise || !presence.is_of(&host_name()) {
+    if cluster.policy.mode == ScalingMode::Advise || !presence.is_of(&cluster.host) {
         return false;
     }
 

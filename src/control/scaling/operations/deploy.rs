@@ -5,7 +5,7 @@ use crate::control::scaling::plan::{PlanContext, format_price};
 use crate::control::scaling::plan_text::{Outline, describe_price_change};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, host_name, release_tags};
+use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, release_tags};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Advice, Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
@@ -489,7 +489,7 @@ impl Run {
         let is_new = !rollout.is_continued_from(observation);
         let mut record = rollout.record.clone();
         if is_new {
-            record.host = host_name();
+            record.host = self.host.to_string();
             if deployment.is_fresh {
                 self.write_snapshot_proof(deployment, base).await;
             }

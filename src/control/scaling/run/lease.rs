@@ -52,8 +52,9 @@ impl Lease {
         spec: Arc<ClusterSpec>,
         base: DropletId,
         nonce: Nonce,
+        host: &str,
     ) -> Self {
-        let lock = Lock::new(whole_seconds(cloud.clock().now()), nonce).with_host(&host_name());
+        let lock = Lock::new(whole_seconds(cloud.clock().now()), nonce).with_host(host);
         let tags = vec![lock.tag(&spec.clone_prefix)];
         Self { cloud, spec, base, written: Mutex::new(Written { lock, at: None, tags }) }
     }
@@ -239,10 +240,6 @@ impl Lease {
     async fn delete(&self, tag: &str) -> bool {
         matches!(timeout(self.spec.timing.attach, self.cloud.delete_tag(tag)).await, Ok(Ok(())))
     }
-}
-
-pub fn host_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Tags hold whole seconds, and a lock that is read back must equal the one that was written.

@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use self::lease::{Lease, RETRY_AFTER, host_name};
+use self::lease::{Lease, RETRY_AFTER};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 use self::preemption::Preemption;
 pub use self::retry::RetryPause;
@@ -105,6 +105,8 @@ pub struct Run {
     pub preemption: Preemption,
     pub options: RunOptions,
     pub nonce: Nonce,
+    /// The name of this machine.
+    pub host: Arc<str>,
     pub reader: AsyncMutex<Reader>,
     /// The last health checks that a clone of a batch has read, and when.
     pub health_checks: AsyncMutex<Option<batch::SharedHealth>>,
@@ -214,7 +216,7 @@ impl Run {
             observation.members.iter().filter(|member| !member.is_draining()).count();
         let now = self.cloud.clock().now();
         let record =
-            ScalingRecord::new(now, (count_before, count_after), motive.into(), &host_name());
+            ScalingRecord::new(now, (count_before, count_after), motive.into(), &self.host);
         record.tag(&self.spec.clone_prefix)
     }
 

@@ -19,7 +19,6 @@ use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::lease::host_name;
 use super::{DropletWork, Run, lock};
 use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::{Kind, Origin};
@@ -132,7 +131,7 @@ impl Run {
     /// Keeps autoscaling from scaling down for the next minutes. Returns false if that has failed.
     pub(super) async fn renew_reservation(&self) -> bool {
         let reservation =
-            Reservation::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
+            Reservation::new(self.cloud.clock().now(), self.nonce.clone(), &self.host);
         let tag = reservation.tag(&self.spec.clone_prefix);
         let droplets: Vec<DropletId> = lock(&self.state).droplets().collect();
         lock(&self.preemption.reservation_tags).push(tag.clone());

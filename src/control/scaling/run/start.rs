@@ -28,7 +28,8 @@ impl Run {
 
         let base = self.find_base_to_lock().await?;
         let lease = self.lease.get_or_init(|| {
-            Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone())
+            let cloud = Arc::clone(&self.cloud);
+            Lease::new(cloud, Arc::clone(&self.spec), base, self.nonce.clone(), &self.host)
         });
         let mut base_tags = start.noting_delay(lease.acquire()).await?;
         let locked_at = Instant::now();

@@ -19,7 +19,7 @@ use super::shared_cache::SharedCache;
 use super::state::{AppState, ClusterState, ConnectionState};
 use crate::config::ReloadedSettings;
 use crate::control::journal::JournalWriter;
-use crate::control::scaling::Nonces;
+use crate::control::scaling::{Nonces, host_name};
 use crate::control::worker::command::Command;
 use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::runner::Cancellation;
@@ -52,6 +52,8 @@ pub struct Setup {
     pub is_demo: bool,
     /// Gives each operation its random id.
     pub nonces: Nonces,
+    /// The name by which other machines know this one.
+    pub host: Arc<str>,
     /// Writes the journal, unless it is off.
     pub journal_writer: Option<Arc<JournalWriter>>,
     /// How much history is kept at first.
@@ -73,6 +75,7 @@ impl Setup {
             dry_run: false,
             is_demo: false,
             nonces,
+            host: host_name(),
             journal_writer: None,
             range: Duration::from_secs(3600),
             live: None,
@@ -120,6 +123,7 @@ pub(super) struct Shared {
     pub reloaded: ReloadedSettings,
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
+    pub host: Arc<str>,
     pub journal_writer: Option<Arc<JournalWriter>>,
     pub live: Option<Arc<dyn LiveSource>>,
     pub cache: Option<SharedCache>,
@@ -145,6 +149,7 @@ impl Shared {
             range,
             Arc::clone(&self.nonces),
         )
+        .with_host(Arc::clone(&self.host))
         .with_reloaded(self.reloaded.clone())
         .with_journal(self.journal_writer.clone())
     }
@@ -185,6 +190,7 @@ pub(crate) fn start_with_cache(
         reloaded: setup.reloaded,
         state: publisher,
         nonces: setup.nonces,
+        host: setup.host,
         journal_writer: setup.journal_writer,
         live: setup.live,
         cache,
@@ -277,6 +283,7 @@ fn initial_state(
 ) -> ClusterState {
     let mut state =
         ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
+    state.host = Arc::clone(&setup.host);
     state.auto = cluster.auto && refusal.is_none();
 
     if cluster.auto

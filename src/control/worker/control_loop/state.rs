@@ -14,7 +14,7 @@ use super::outage::Retry;
 use super::start_time::Workload;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
-use crate::control::scaling::{Change, Deployment, OperationState, Plan, PlanOptions};
+use crate::control::scaling::{Change, Deployment, OperationState, Plan, PlanOptions, host_name};
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::controller::evaluation::{Decided, Evaluation};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
@@ -80,6 +80,8 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
+    /// The name of this machine.
+    pub(crate) host: Arc<str>,
     /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
     /// planned or run.
     pub(crate) group: Option<Arc<Group>>,
@@ -133,6 +135,7 @@ impl ClusterState {
     pub(super) fn new(spec: Arc<ClusterSpec>, policy: Arc<Policy>, range: Duration) -> Self {
         Self {
             spec,
+            host: host_name(),
             group: None,
             policy,
             auto: false,

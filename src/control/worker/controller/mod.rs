@@ -31,7 +31,7 @@ use crate::config::ReloadedSettings;
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::observe::{CachedMetrics, MetricSelection, Observer, Samples};
 use crate::control::scaling::{
-    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
+    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, host_name, unused_tags,
 };
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::io::hook::Hooks;
@@ -63,6 +63,8 @@ pub struct Controller {
     /// A driver's messages that still matter after it has ended.
     pub(super) remarks: Vec<Advice>,
     pub(super) nonces: Nonces,
+    /// The name of this machine.
+    pub(crate) host: Arc<str>,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
     /// When the load balancer was last seen with an error.
@@ -104,6 +106,7 @@ impl Controller {
             cloud,
             observer,
             nonces,
+            host: host_name(),
             journal,
             drains: Drains::default(),
             live: None,
@@ -125,6 +128,12 @@ impl Controller {
     pub fn with_journal(self, journal_writer: Option<Arc<JournalWriter>>) -> Self {
         let journal = Journal::new(&self.spec.name, self.cloud.clock().clone(), journal_writer);
         Self { journal, ..self }
+    }
+
+    /// Writes this name into tags, instead of the machine's own.
+    #[must_use]
+    pub fn with_host(self, host: Arc<str>) -> Self {
+        Self { host, ..self }
     }
 
     /// Follows reloads of the configuration, as do this controller's operations.
@@ -470,6 +479,7 @@ impl Controller {
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
             nonces: Arc::clone(&self.nonces),
+            host: Arc::clone(&self.host),
             observer: self.observer.fork(),
             journal: self.journal.clone(),
         }
@@ -503,7 +513,8 @@ impl Controller {
         }
 
         let unwritten = &self.observer.unwritten;
-        announce(&*self.cloud, unwritten, &self.spec, &self.policy, observation, autoscaling).await;
+        let Self { cloud, host, spec, policy, .. } = &*self;
+        announce(&**cloud, host, unwritten, spec, policy, observation, autoscaling).await;
         if let Some(demand) = self.demand_preparation(observation) {
             demand.await;
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::upkeep;
 use crate::control::observe::UnwrittenTags;
-use crate::control::scaling::{delete_each_tag, host_name};
+use crate::control::scaling::delete_each_tag;
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
 use crate::model::policy::Policy;
@@ -25,6 +25,7 @@ pub enum Autoscaling {
 /// it. After an error, it is tried again with a growing delay.
 pub async fn announce(
     cloud: &dyn Cloud,
+    host: &str,
     unwritten: &UnwrittenTags,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -34,7 +35,7 @@ pub async fn announce(
     if autoscaling != Autoscaling::Off && upkeep::must_wait(observation, spec) {
         return;
     }
-    match write(cloud, spec, policy, observation, autoscaling).await {
+    match write(cloud, host, spec, policy, observation, autoscaling).await {
         Ok(false) => {}
         Ok(true) => upkeep::record(Ok(()), unwritten, observation, spec),
         Err(error) => {
@@ -50,6 +51,7 @@ pub async fn announce(
 /// Writes this machine's presence tags. Returns false if they were up to date.
 async fn write(
     cloud: &dyn Cloud,
+    host: &str,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
@@ -61,7 +63,7 @@ async fn write(
     let Some(base) = observation.base else { return Ok(false) };
 
     let is_on = autoscaling != Autoscaling::Off;
-    let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
+    let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), host);
     let earlier: Vec<&Presence> =
         observation.presences.iter().filter(|presence| presence.host == current.host).collect();
     let prefix = &spec.clone_prefix;

@@ -40,6 +40,8 @@ pub struct OperationRunner {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub nonces: Nonces,
+    /// The name of this machine.
+    pub host: Arc<str>,
     pub(crate) observer: Observer,
     pub journal: Journal,
 }
@@ -52,6 +54,7 @@ impl OperationRunner {
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
             nonces: Arc::clone(&self.nonces),
+            host: Arc::clone(&self.host),
             observer: self.observer.fork(),
             journal: self.journal.clone(),
         }
@@ -100,6 +103,7 @@ impl OperationRunner {
             let cloud = self.cloud.with_log(&recent);
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces)
+                .with_host(self.host)
                 .with_steering(steering)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);

@@ -8,7 +8,6 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{Driver, DriverError, unless_overdue};
-use crate::control::scaling::host_name;
 use crate::control::worker::controller::runner::OperationRunner;
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, DropletId, Nonce, Reservation, Urgency, WaitingPerson};
@@ -50,6 +49,7 @@ pub(crate) struct RenewedTag {
     /// The clone that is being replaced. It gets the tag too.
     clone: Option<DropletId>,
     pub nonce: Nonce,
+    host: Arc<str>,
     stop: CancellationToken,
     /// Ends the tag, even if its work goes on.
     pub ended: CancellationToken,
@@ -88,6 +88,7 @@ impl RenewedTag {
             base,
             clone: None,
             nonce: (runner.nonces)(),
+            host: Arc::clone(&runner.host),
             ended: stop.child_token(),
             stop,
             tags: Vec::new(),
@@ -155,12 +156,11 @@ impl RenewedTag {
     fn new_tag(&self) -> String {
         let now = self.cloud.clock().now();
         let nonce = self.nonce.clone();
-        let host = host_name();
         let prefix = &self.spec.clone_prefix;
         match self.kind {
-            TagKind::Reservation => Reservation::new(now, nonce, &host).tag(prefix),
+            TagKind::Reservation => Reservation::new(now, nonce, &self.host).tag(prefix),
             TagKind::WaitingPerson(urgency) => {
-                WaitingPerson::new(now, urgency, nonce, &host).tag(prefix)
+                WaitingPerson::new(now, urgency, nonce, &self.host).tag(prefix)
             }
         }
     }

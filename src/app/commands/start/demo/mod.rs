@@ -50,6 +50,9 @@ const WORTH_WATCHING: [&str; 6] =
 const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
 const RANGE: Duration = Duration::from_secs(3600);
 
+/// The machine on which the demo pretends to run, so that no screen shows the real name.
+const HOST: &str = "bastion";
+
 const CONFIG: &str = include_str!("../../../../../assets/demo.toml");
 
 pub fn run(
@@ -76,6 +79,7 @@ pub fn run(
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
         is_demo: true,
+        host: HOST.into(),
         range,
         ..Setup::new(clusters, random_nonces())
     };

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
+use super::HOST;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::random_nonces;
 use crate::config::ReloadedSettings;
@@ -133,7 +134,11 @@ impl Prologue {
         policy.records = true;
         let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
         let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
-        let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
+        let setup = Setup {
+            range: Duration::ZERO,
+            host: HOST.into(),
+            ..Setup::new(vec![cluster], random_nonces())
+        };
         let handle = worker::start(Arc::new(cloud), hooks, setup);
         tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
         record_live(
@@ -311,6 +316,7 @@ mod tests {
         let cloud = Arc::new(SimulatedCloud::new(world, Arc::clone(&clock)));
         let setup = Setup {
             read_only: true,
+            host: HOST.into(),
             range: FAST_RANGE,
             focus: Some(0),
             ..Setup::new(vec![cluster], random_nonces())

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::prologue::{DemoRecording, SHOP, cannot_simulate};
-use super::{FAST_RANGE, cluster, handle_commands, versions};
+use super::{FAST_RANGE, HOST, cluster, handle_commands, versions};
 use crate::app::program::exit::Failure;
 use crate::app::program::session::random_nonces;
 use crate::control::worker::{self, Handle, Setup};
@@ -43,6 +43,7 @@ impl VirtualDemo {
         let cloud = Arc::new(SimulatedCloud::new(world.clone(), Arc::clone(&clock)));
         let setup = Setup {
             is_demo: true,
+            host: HOST.into(),
             range: FAST_RANGE,
             ..Setup::new(vec![cluster], random_nonces())
         };

@@ -333,11 +333,13 @@ impl<'a> ClusterTask<'a> {
         let cloud = Arc::clone(&self.shared.cloud);
         let spec = Arc::clone(&self.state.spec);
         let policy = Arc::clone(&self.inbox.policy);
+        let host = Arc::clone(&self.shared.host);
         let unwritten = self.runner.observer.unwritten.clone();
 
         async move {
             if may_scale && let Some(observation) = observation {
-                announce(&*cloud, &unwritten, &spec, &policy, &observation, autoscaling).await;
+                announce(&*cloud, &host, &unwritten, &spec, &policy, &observation, autoscaling)
+                    .await;
             }
         }
     }
