@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use crate::io::cloud::{Cloud, CloudError, TagSummary};
 use crate::model::cluster::{
     Backoff, ClusterSpec, FailureRecord, Marker, Observation, OperationTag, Presence, Remover,
-    ScalingRecord, Tag, TagTime, TagValue, WaitingPerson, elapsed,
+    ScalingRecord, Tag, TagTime, TagValue, WaitingPerson, WorkRecord, elapsed,
 };
 use crate::model::policy::Policy;
 
@@ -162,7 +162,7 @@ pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
     unused.any(|tag| matches!(tag.value.time(), Some(TagTime::Written(_))))
 }
 
-/// The tags of past operations that no droplet has any more, and expired scaling records.
+/// The tags of past operations that no droplet has any more, and expired records.
 pub fn unused_tags(
     all: &[TagSummary],
     spec: &ClusterSpec,
@@ -183,7 +183,9 @@ pub fn unused_tags(
         }
     }
 
-    let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
+    let names: Vec<&str> = all.iter().map(|tag| tag.name.as_str()).collect();
+    unused.extend(WorkRecord::expired_tags(prefix, &names, now));
+    let records = ScalingRecord::parse_all(prefix, names);
     unused.extend(ScalingRecord::expired(&records, now).iter().map(|record| record.tag(prefix)));
     unused
 }

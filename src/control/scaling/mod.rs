@@ -36,6 +36,7 @@ mod steering;
 mod steps;
 mod verb;
 
+pub(crate) use crate::model::cluster::Verb;
 pub use adopt::adopt;
 pub(crate) use adopt::{AdoptError, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
@@ -68,7 +69,6 @@ pub(crate) use scaler::host_name;
 pub use scaler::{Nonces, Scaler};
 pub use steering::Steering;
 pub(crate) use steps::{DropletStep, StepState, reconstruct};
-pub(crate) use verb::Verb;
 
 pub use crate::model::policy::{NotRemovable, Refusal};
 pub use crate::model::release::Deployment;

@@ -103,6 +103,18 @@ impl Plan {
         self.requests.push(ApiRequest::delete_tag("<series>"));
     }
 
+    /// Adds the requests of the work record, whose start follows the lock.
+    pub(super) fn add_work_record(&mut self) {
+        let start = ApiRequest::add_tag("<work>", "<base>");
+        let after_lock = start.len().min(self.requests.len());
+        self.requests.splice(after_lock..after_lock, start);
+
+        let last = self.requests.pop();
+        self.requests.extend(ApiRequest::add_tag("<result>", "<base>"));
+        self.requests.push(ApiRequest::delete_tag("<work>"));
+        self.requests.extend(last);
+    }
+
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
     }

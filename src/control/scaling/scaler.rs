@@ -3,9 +3,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell, oneshot, watch};
+use tokio::time::timeout;
 
 use super::droplet::leave::KEPT;
 use super::droplet::recheck;
@@ -20,6 +22,9 @@ use crate::control::observe::Observer;
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
 use crate::model::policy::Policy;
+
+/// How long an interrupted operation may take to record its result.
+const LAST_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
@@ -161,6 +166,7 @@ impl Scaler {
             lease: OnceLock::new(),
             marker: OnceLock::new(),
             record_tag: OnceLock::new(),
+            started_work: OnceLock::new(),
             firewall_remark: OnceCell::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
@@ -192,24 +198,39 @@ impl Scaler {
             }
         }
 
-        run.delete_reservation_tags(None).await;
-
-        // Keep the lock until it expires if a new droplet is not visible yet. Otherwise another
-        // machine would miss that droplet, and create a second one.
-        let is_visible = run.are_new_droplets_visible().await;
-        if is_visible && let Some(lease) = run.lease.get() {
-            lease.release().await;
+        // The result goes first, or others would take the operation for interrupted. But a program
+        // that is stopping has little time, and its lock matters more.
+        let outcome = summarize(&results);
+        let record = run.ended_record(&outcome);
+        if self.unless_stopped(run.record_end(record.as_ref())).await.is_some() {
+            unlock(run).await;
+        } else {
+            let recording = timeout(LAST_RECORD_TIMEOUT, run.record_end(record.as_ref()));
+            let _ = tokio::join!(Box::pin(recording), Box::pin(unlock(run)));
         }
+
         OperationEnd {
             has_judged: run.has_judged.load(Ordering::Relaxed),
             server_errors: lock(&run.server_errors).take(),
             was_preempted: run.preemption.has_begun(),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
-            state: run.end(summarize(&results)),
+            state: run.end(outcome),
 
             denial: find_denial(&results),
             errors: results.into_iter().filter_map(Result::err).collect(),
         }
+    }
+}
+
+/// Ends the operation's reservation and its lock.
+async fn unlock(run: &Run) {
+    run.delete_reservation_tags(None).await;
+
+    // Keep the lock until it expires if a new droplet is not visible yet. Otherwise another
+    // machine would miss that droplet, and create a second one.
+    let is_visible = run.are_new_droplets_visible().await;
+    if is_visible && let Some(lease) = run.lease.get() {
+        lease.release().await;
     }
 }
 
@@ -243,7 +264,6 @@ fn interrupted(run: &Run) -> OperationError {
 #[cfg(test)]
 mod tests {
     use std::future::ready;
-    use std::time::Duration;
 
     use jiff::Timestamp;
 

@@ -4,6 +4,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::run::preemption::UrgentChange;
 use super::{ReversibleRemovals, WaitingResize};
+use crate::model::cluster::SeriesPosition;
 
 /// The default lets an operation run without any influence.
 #[derive(Clone, Default)]
@@ -13,6 +14,8 @@ pub struct Steering {
     pub(crate) urgent: UrgentChange,
     /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
     pub(crate) unlocked: CancellationToken,
+    /// The place of the operation in its series.
+    pub(crate) position: Option<SeriesPosition>,
 }
 
 impl Steering {

@@ -27,6 +27,7 @@ mod stage;
 mod stuck;
 mod tags;
 mod time;
+mod verb;
 
 pub(crate) use account::group::{Group, GroupId, Manager, Resources};
 pub(crate) use account::pool::{
@@ -115,4 +116,6 @@ pub(crate) use tags::tag::{
 };
 pub(crate) use tags::take_out::TakeOut;
 pub(crate) use tags::waiting::{Urgency, WaitingPerson};
+pub use tags::work::{SeriesPosition, Task, WorkEnd, WorkRecord, WorkResult};
 pub use time::{Reading, elapsed};
+pub(crate) use verb::Verb;

@@ -34,7 +34,7 @@ use super::{
     Absence, Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image,
     LoadBalancer, LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence,
     Price, Problem, REBOOTING_TAG, Reading, Release, ReleaseRecord, Role, Series, Size, Stage,
-    TemporaryLimits, Timing, Trial, elapsed,
+    TemporaryLimits, Timing, Trial, WorkRecord, elapsed,
 };
 
 /// How many droplets DigitalOcean creates for an account at the same time.
@@ -80,6 +80,8 @@ pub struct Observation {
     pub releasing: Option<u32>,
     /// The records of the last releases, oldest first.
     pub release_records: Vec<ReleaseRecord>,
+    /// The records of reboots and other work on existing droplets, oldest first.
+    pub work_records: Arc<[WorkRecord]>,
     /// The backoffs of the running release; the last one counts.
     pub release_backoffs: Vec<Backoff>,
     /// The tags that another program has taken from the base droplet.
@@ -155,6 +157,7 @@ impl Observation {
             release: None,
             releasing: None,
             release_records: Vec::new(),
+            work_records: Arc::default(),
             release_backoffs: Vec::new(),
             lost: LostTags::default(),
             trial: None,

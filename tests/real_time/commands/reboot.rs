@@ -46,7 +46,8 @@ fn reboot_sends_the_requests_of_its_dry_run_and_ends_with_the_droplet_in_service
             .collect();
         let mut sent = changes(api.requests());
         for list in [&mut planned, &mut sent] {
-            list.retain(|request| !request.contains("<lock>") && !request.contains(":claim:"));
+            let varying = ["<lock>", ":claim:", "<work>", "<result>", "dropscale-work:"];
+            list.retain(|request| !varying.iter().any(|name| request.contains(name)));
         }
         assert_eq!(sent, planned);
     }

@@ -10,7 +10,9 @@ use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
-use crate::model::cluster::{ClusterSpec, Droplet, Observation, ScalingRecord, Sign, Tag, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, Lock, Observation, ScalingRecord, Sign, Tag, WorkRecord, elapsed,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 const FRESH_TIME: Duration = Duration::from_secs(10);
@@ -27,6 +29,9 @@ pub struct AccountTags {
     all: Arc<BTreeMap<String, bool>>,
     /// The scaling records, the newest last.
     records: Arc<Vec<ScalingRecord>>,
+    /// The work records, the newest last. They include those that droplets have shown since the
+    /// last read.
+    work: Arc<[WorkRecord]>,
     /// The last scaling whose record was looked for, and whether it was still running.
     searched_scaling: Option<(Timestamp, bool)>,
 }
@@ -59,7 +64,11 @@ impl AccountTags {
 
         let tags = cloud.tags().await?;
         let names = tags.iter().map(|tag| tag.name.as_str());
-        self.records = Arc::new(ScalingRecord::parse_all(&spec.clone_prefix, names));
+        self.records = Arc::new(ScalingRecord::parse_all(&spec.clone_prefix, names.clone()));
+        // A late list of droplets can lack the lock of new work, which would then seem interrupted.
+        let mut work = WorkRecord::parse_all(&spec.clone_prefix, names);
+        work.retain(|it| it.end.is_some() || elapsed(it.at, cloud.clock().now()) > Lock::LEASE);
+        self.work = self.with_known_work(work, cloud);
 
         let state = tags.iter().filter(|tag| is_state(&tag.name, spec));
         self.all = Arc::new(state.map(|tag| (tag.name.clone(), tag.droplets > 0)).collect());
@@ -95,6 +104,37 @@ impl AccountTags {
 
     pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {
         &self.records
+    }
+
+    /// Adds work records to the known ones. Those stay, because a late list can lack them.
+    fn with_known_work(&self, records: Vec<WorkRecord>, cloud: &dyn Cloud) -> Arc<[WorkRecord]> {
+        let all = WorkRecord::merge(self.work.iter().cloned().chain(records));
+        WorkRecord::kept(&all, cloud.clock().now()).into()
+    }
+
+    /// Returns all work records, with those on the base droplet. The result of an operation that
+    /// was never seen running makes the account's tags due, because others may have been missed too.
+    pub fn work_records(
+        &mut self,
+        cloud: &dyn Cloud,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Arc<[WorkRecord]> {
+        let tags = observation.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        let mut news = WorkRecord::parse_all(&spec.clone_prefix, tags.map(String::as_str));
+        news.retain(|record| !self.work.contains(record));
+        if news.is_empty() {
+            return Arc::clone(&self.work);
+        }
+
+        let was_unknown = |record: &WorkRecord| self.work.iter().all(|it| it.nonce != record.nonce);
+        let has_missed_work = news.iter().any(|record| record.end.is_some() && was_unknown(record));
+        let all = self.with_known_work(news, cloud);
+        if has_missed_work && all != self.work {
+            self.expire();
+        }
+        self.work = all;
+        Arc::clone(&self.work)
     }
 
     /// Remembers the state on these droplets. Returns true if it has changed.

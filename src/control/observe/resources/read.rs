@@ -68,6 +68,8 @@ impl Observer {
 
             self.fill_in_lost_tags(&mut observation);
             read_release(&mut observation, &self.tags.history(), &self.spec);
+            observation.work_records =
+                self.tags.work_records(&*self.cloud, &observation, &self.spec);
             self.compare_preparation(&mut observation);
             Box::pin(self.names.resolve_version(&*self.cloud, &self.spec, &mut observation))
                 .await?;

@@ -174,7 +174,14 @@ impl Change {
         policy: &Policy,
         options: PlanOptions<'_>,
     ) -> Result<Plan, Refusal> {
-        let context = &PlanContext { observation, spec, policy, options };
+        let mut plan = self.plan_work(&PlanContext { observation, spec, policy, options })?;
+        if self.kind().task().is_some() {
+            plan.add_work_record();
+        }
+        Ok(plan)
+    }
+
+    fn plan_work(&self, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         match self {
             Self::Up(count) => up::plan(*count, context),
             Self::Down(selection) => down::plan(selection, context),

@@ -4,12 +4,13 @@
 //! the lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
 //! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
 //! `wait` watches a droplet while the operation waits for it, and `preemption` frees the lock meanwhile if
-//! others need it.
+//! others need it. `record` tells other processes what the operation does.
 
 pub mod batch;
 pub mod lease;
 mod options;
 pub mod preemption;
+mod record;
 mod retry;
 mod start;
 mod wait;
@@ -26,6 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 use self::lease::{Lease, RETRY_AFTER};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 use self::preemption::Preemption;
+use self::record::StartedWork;
 pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
@@ -121,6 +123,7 @@ pub struct Run {
     /// The cooldown tag that the operation has written.
     pub marker: OnceLock<Marker>,
     pub record_tag: OnceLock<String>,
+    pub started_work: OnceLock<StartedWork>,
     /// Set once the operation has tried to extend the firewalls to clones. It holds the remark
     /// about a failure.
     pub firewall_remark: OnceCell<Option<String>>,

@@ -67,6 +67,7 @@ impl Run {
             start.tag(tag, base).await?;
         }
         self.remember_clones(&planned, &observation);
+        Box::pin(self.record_start(&planned, &observation)).await;
         Ok((observation, planned))
     }
 

@@ -38,7 +38,9 @@ use crate::control::scaling::{
     Kind, OperationEnd, OperationState, Outcome, Reporter, ServerErrors, Steering,
 };
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Advice, Droplet, Message, Observation, StuckDrain, ToAdvice, advise};
+use crate::model::cluster::{
+    Advice, Droplet, Message, Observation, SeriesPosition, StuckDrain, ToAdvice, advise,
+};
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
@@ -114,6 +116,8 @@ pub struct Driver<'a> {
     /// The end of the last step of a series, before which samples may lack a droplet.
     last_step_at: Option<Timestamp>,
     has_warned_of_load: bool,
+    /// The step that a series is at.
+    position: Option<SeriesPosition>,
 }
 
 /// The verdict that was announced last.
@@ -162,6 +166,7 @@ impl<'a> Driver<'a> {
             known_verdict: None,
             last_step_at: None,
             has_warned_of_load: false,
+            position: None,
         }
     }
 
@@ -414,7 +419,11 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let steering = Steering { unlocked: self.unlocked.clone(), ..Steering::default() };
+        let steering = Steering {
+            unlocked: self.unlocked.clone(),
+            position: self.position.clone(),
+            ..Steering::default()
+        };
         let runner = self.controller.runner();
         let report = Arc::clone(&self.report);
         let running = runner.run(due.operation.clone(), steering, report, self.stop.clone());

@@ -71,7 +71,9 @@ impl Driver<'_> {
         method: RebootMethod,
     ) -> Result<(), DriverError> {
         let reservation = self.prepare_reservation().await?;
+        self.start_counting(series.waiting.len(), &reservation.nonce);
         let end = reservation.during(self.reboot_each(series, method)).await;
+        self.position = None;
         if matches!(end, Err(DriverError::ErrorsRose(_))) {
             series.damage = Some(Damage::RisenErrors);
         } else if self.last_end.as_ref().is_some_and(OperationEnd::has_failed_check) {
@@ -87,7 +89,9 @@ impl Driver<'_> {
     ) -> Result<(), DriverError> {
         let mut watch = ResponseWatch::new(Occasion::Series);
         while let Some(droplet) = series.waiting.front().cloned() {
-            let Some(state) = self.reboot_or_skip(&droplet, method, series).await? else {
+            let step = self.reboot_or_skip(&droplet, method, series).await?;
+            self.count_step();
+            let Some(state) = step else {
                 series.waiting.pop_front();
                 continue;
             };

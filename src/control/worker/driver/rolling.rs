@@ -7,7 +7,9 @@ use crate::control::next::{Goal, Purpose, Situation, allows_next};
 use crate::control::scaling::{
     Change, Kind, Occasion, Operation, OperationState, Outcome, ResponseWatch, RollingTask,
 };
-use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, Health, Member, Nonce, Observation, SeriesPosition,
+};
 
 /// How often a step is tried if other operations keep taking the lock first.
 const MAX_ATTEMPTS: u32 = 5;
@@ -20,7 +22,9 @@ impl Driver<'_> {
         }
 
         let reservation = self.prepare_reservation().await?;
+        self.start_counting(batches.len(), &reservation.nonce);
         let end = reservation.during(self.roll_each(batches)).await;
+        self.position = None;
         end.inspect_err(|error| self.record_failure(Kind::Roll, None, error))
     }
 
@@ -36,8 +40,24 @@ impl Driver<'_> {
                 self.wait_for_turn(&batch.droplets, Purpose::Work).await?;
             }
             self.roll(batch, &mut watch).await?;
+            self.count_step();
         }
         Ok(())
+    }
+
+    /// Lets the operations of a series record which step they are. A single step needs no number.
+    pub(super) fn start_counting(&mut self, total: usize, series: &Nonce) {
+        if total > 1 {
+            let started_at = self.controller.cloud.clock().now();
+            let series = series.clone();
+            self.position = Some(SeriesPosition { number: 1, total, started_at, series });
+        }
+    }
+
+    pub(super) fn count_step(&mut self) {
+        if let Some(position) = &mut self.position {
+            position.number += 1;
+        }
     }
 
     async fn roll(

@@ -34,3 +34,4 @@ pub(super) mod take_out;
 #[cfg(test)]
 mod tests;
 pub(super) mod waiting;
+pub(super) mod work;

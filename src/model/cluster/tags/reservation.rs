@@ -7,8 +7,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
+use super::table::RESERVATION;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Nonce, Observation, Role, Tag, TagValue, elapsed, short_list,
+    ClusterSpec, Droplet, Member, Nonce, Observation, Role, Tag, TagValue, elapsed, short_list,
 };
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
@@ -40,7 +41,7 @@ impl Reservation {
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { until, nonce, host } = self;
-        format!("dropscale-series:{prefix}:{}:{nonce}:{host}", until.as_second())
+        format!("{RESERVATION}{prefix}:{}:{nonce}:{host}", until.as_second())
     }
 
     /// Returns true until the reservation ends, unless its end is so far away that a clock was wrong.
@@ -77,6 +78,18 @@ impl Observation {
     /// Returns the reservations on the cluster's droplets, including those that have ended.
     pub(crate) fn reservations(&self, spec: &ClusterSpec) -> BTreeSet<Reservation> {
         self.members.iter().flat_map(|it| Reservation::of_droplet(&it.droplet, spec)).collect()
+    }
+
+    /// Returns the reservations that apply now, each with a droplet that has it.
+    pub(crate) fn live_reservations(&self) -> impl Iterator<Item = (&Member, Reservation)> {
+        let tags = self.members.iter().flat_map(|member| {
+            let tags = member.droplet.tags.iter().filter(|tag| tag.starts_with(RESERVATION));
+            tags.map(move |tag| (member, tag))
+        });
+        tags.filter_map(|(member, tag)| match Tag::parse(tag)?.value {
+            TagValue::Reservation(it) if it.applies(self.at) => Some((member, it)),
+            _ => None,
+        })
     }
 
     /// Returns the reservation of a command that works on a clone. Until it ends, clones are only removed by name:

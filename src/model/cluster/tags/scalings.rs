@@ -13,7 +13,7 @@ use super::motive::{Motive, describe_word};
 use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
 
-/// How long a scaling record is kept.
+/// How long a record of scaling or other work is kept.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
 
@@ -166,9 +166,14 @@ impl ScalingRecord {
 
     /// Returns the entries that are no longer needed. `entries` must be sorted, oldest first.
     pub(crate) fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
-        let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
-        &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]
+        &entries[..count_expired(entries, |entry| entry.at, now)]
     }
+}
+
+/// Returns how many records are too old or too many. They must be sorted, oldest first.
+pub(super) fn count_expired<T>(records: &[T], time: fn(&T) -> Timestamp, now: Timestamp) -> usize {
+    let old = records.partition_point(|record| elapsed(time(record), now) > KEPT_FOR);
+    old.max(records.len().saturating_sub(MAX_ENTRIES))
 }
 
 impl fmt::Display for ScalingRecord {

@@ -15,7 +15,7 @@ use crate::model::cluster::releases::release::{replaces_from_fields, running_fro
 use crate::model::cluster::{
     Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
     ReleaseRecord, Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut,
-    TemporaryLimits, WaitingPerson,
+    TemporaryLimits, WaitingPerson, WorkRecord,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -50,7 +50,9 @@ pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
 /// The starts by which frequent searches skip a tag without parsing it.
 pub(super) const OWNERSHIP: &str = "dropscale:clone:";
 pub(super) const UNCONFIRMED: &str = "dropscale-unconfirmed:";
+pub(super) const RESERVATION: &str = "dropscale-series:";
 pub(super) const SCALING_RECORD: &str = "dropscale-log:";
+pub(super) const WORK_RECORD: &str = "dropscale-work:";
 
 /// The first row that can read a tag counts, so the backoff of a release precedes that of the
 /// cluster.
@@ -449,7 +451,7 @@ const AUTOSCALING: &[TagKind] = &[
         signs: &[Sign::Base, Sign::Lasting],
     },
     TagKind {
-        start: "dropscale-series:",
+        start: RESERVATION,
         scope: TagScope::Prefix,
         fields: "<until>:<nonce>:<host>",
         read: |fields| Reservation::from_fields(fields).map(TagValue::Reservation),
@@ -580,6 +582,18 @@ const RECORDS: &[TagKind] = &[
         meaning: "A scaling record, for `history`. The record of a removal is on no droplet",
         end: "after a week, or 100 newer ones",
         removers: &[Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: WORK_RECORD,
+        scope: TagScope::Prefix,
+        fields: "<time>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
+        read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
+        carrier: Carrier::Base,
+        meaning: "A work record, from which every machine shows a reboot, `run --rolling`, \
+                  `detach`, `attach` or `power-on`. Only the newest is on a droplet",
+        end: "after a week, or 100 newer ones",
+        removers: &[Remover::Person, Remover::Undo],
         signs: &[],
     },
     TagKind {

@@ -10,7 +10,7 @@ use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
     Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, Reservation,
     ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut, TemporaryLimits,
-    WaitingPerson,
+    WaitingPerson, WorkRecord,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -72,6 +72,7 @@ pub(crate) enum TagValue<'a> {
     Milestone(MilestoneTag),
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
+    WorkRecord(Box<WorkRecord>),
     ReleaseRecord(ReleaseRecord),
     Caveats(CaveatsTag),
     SnapshotRequest(SnapshotRequest),
@@ -179,6 +180,7 @@ impl TagValue<'_> {
             | Self::Preparation(_)
             | Self::Release(_)
             | Self::ScalingRecord(_)
+            | Self::WorkRecord(_)
             | Self::ReleaseRecord(_)
             | Self::SnapshotProof(_) => None,
         }

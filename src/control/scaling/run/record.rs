@@ -1,0 +1,103 @@
+//! Writes the [`WorkRecord`] of an operation, from which other processes learn what it does.
+//!
+//! The requests bypass the check for stale reads and have a short timeout, because a record must not
+//! delay its operation.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::Run;
+use crate::control::scaling::{Outcome, Plan};
+use crate::io::cloud::{Cloud, CloudError};
+use crate::model::cluster::{DropletId, Observation, WorkEnd, WorkRecord, WorkResult};
+
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The record of a running operation.
+pub struct StartedWork {
+    record: WorkRecord,
+    base: DropletId,
+    /// The tags of earlier operations on the base droplet, which leave it when this one ends.
+    earlier_tags: Vec<String>,
+}
+
+impl Run {
+    /// Records the start of the planned work, if this kind of operation has a record.
+    pub(super) async fn record_start(&self, plan: &Plan, observation: &Observation) {
+        let Some(task) = self.operation.kind().task() else { return };
+        let Some(base) = observation.base_member() else { return };
+        let droplets: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
+        let Some(first) = droplets.iter().min().and_then(|id| observation.member(*id)) else {
+            return;
+        };
+
+        let prefix = &self.spec.clone_prefix;
+        let is_over = |tag: &&String| {
+            WorkRecord::parse(prefix, tag).is_some_and(|record| !observation.is_running(&record))
+        };
+        let record = WorkRecord {
+            at: self.cloud.clock().now(),
+            nonce: self.nonce.clone(),
+            task,
+            droplets,
+            name: first.droplet.name.clone(),
+            position: self.steering.position.clone(),
+            end: None,
+            host: self.host.to_string(),
+        };
+        let started = self.started_work.get_or_init(|| StartedWork {
+            record,
+            base: base.droplet.id,
+            earlier_tags: base.droplet.tags.iter().filter(is_over).cloned().collect(),
+        });
+        self.try_recording(self.add_record(&started.record, started.base)).await;
+    }
+
+    /// Returns the record with the result, if the start was recorded.
+    pub fn ended_record(&self, outcome: &Outcome) -> Option<WorkRecord> {
+        let result = match outcome {
+            Outcome::Done(_) => WorkResult::Done,
+            Outcome::Refused(_) => WorkResult::Refused,
+            Outcome::Failed(_) => WorkResult::Failed,
+        };
+        let end = Some(WorkEnd { at: self.cloud.clock().now(), result });
+        Some(WorkRecord { end, ..self.started_work.get()?.record.clone() })
+    }
+
+    /// Replaces the record of the start with this one. Repeating that does no harm.
+    pub async fn record_end(&self, ended: Option<&WorkRecord>) {
+        let Some((ended, started)) = ended.zip(self.started_work.get()) else { return };
+        let cloud = self.cloud.client();
+        self.try_recording(async {
+            self.add_record(ended, started.base).await?;
+            for tag in started.record.tags(&self.spec.clone_prefix) {
+                cloud.delete_tag(&tag).await?;
+            }
+            for tag in &started.earlier_tags {
+                cloud.untag_droplet(tag, started.base).await?;
+            }
+            Ok(())
+        })
+        .await;
+    }
+
+    async fn add_record(&self, record: &WorkRecord, base: DropletId) -> Result<(), CloudError> {
+        for tag in record.tags(&self.spec.clone_prefix) {
+            self.cloud.client().add_tag(&tag, base).await?;
+        }
+        Ok(())
+    }
+
+    async fn try_recording(&self, requests: impl Future<Output = Result<(), CloudError>>) {
+        let problem = match timeout(WRITE_TIMEOUT, Box::pin(requests)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "timed out".to_owned(),
+        };
+        tracing::warn!(
+            cluster = self.spec.name,
+            "Cannot record this operation for other machines: {problem}"
+        );
+    }
+}

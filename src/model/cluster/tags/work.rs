@@ -1,0 +1,321 @@
+//! Work records: which machine does what to existing droplets, and how that has ended. Additions,
+//! removals and releases have records of their own.
+//!
+//! An operation writes its record on the base droplet when it starts, and replaces it with one that
+//! has the result. Only the newest record stays on that droplet. No decision about the droplets
+//! depends on a record, so an operation goes on if it cannot write one. Earlier versions ignore the
+//! tag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
+use super::scalings::count_expired;
+use super::table::WORK_RECORD;
+use crate::model::cluster::{DropletId, Nonce, Observation, Tag, TagValue, Verb};
+
+/// The most characters of a droplet's name that a record stores.
+const MAX_NAME: usize = 40;
+
+/// The most characters of a droplet's ID, with its separator.
+const MAX_ID: usize = 21;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct WorkRecord {
+    /// When the operation started, by the server's clock.
+    pub at: Timestamp,
+    /// The operation's ID, as in its lock and in the history file.
+    pub nonce: Nonce,
+    pub task: Task,
+    pub droplets: Vec<DropletId>,
+    /// The name of the droplet with the lowest ID, which may be gone when the record is read.
+    pub name: String,
+    pub position: Option<SeriesPosition>,
+    /// `None` while the operation runs, and after it was killed.
+    pub end: Option<WorkEnd>,
+    pub host: String,
+}
+
+/// What an operation does to droplets that stay in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Task {
+    Detach,
+    Attach,
+    PowerOn,
+    Reboot,
+    PowerCycle,
+    /// A step of `run --rolling`.
+    #[serde(rename = "run")]
+    Command,
+}
+
+/// The place of an operation in a series.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct SeriesPosition {
+    /// The number of the step, from 1.
+    pub number: usize,
+    pub total: usize,
+    /// When the first step of the series was due.
+    pub started_at: Timestamp,
+    /// The ID in the reservation of the series.
+    pub series: Nonce,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct WorkEnd {
+    pub at: Timestamp,
+    pub result: WorkResult,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WorkResult {
+    Done,
+    /// The operation has found a reason to leave its droplets as they were.
+    Refused,
+    Failed,
+}
+
+impl Task {
+    const ALL: [Self; 6] =
+        [Self::Detach, Self::Attach, Self::PowerOn, Self::Reboot, Self::PowerCycle, Self::Command];
+
+    fn code(self) -> &'static str {
+        match self {
+            Self::Detach => "detach",
+            Self::Attach => "attach",
+            Self::PowerOn => "power-on",
+            Self::Reboot => "reboot",
+            Self::PowerCycle => "power-cycle",
+            Self::Command => "run",
+        }
+    }
+
+    pub(crate) fn verb(self) -> Verb {
+        match self {
+            Self::Detach => Verb::TAKE_OUT,
+            Self::Attach => Verb::PUT_BACK,
+            Self::PowerOn => Verb::POWER_ON,
+            Self::Reboot => Verb::REBOOT,
+            Self::PowerCycle => Verb::POWER_CYCLE,
+            Self::Command => Verb::RUN_COMMAND,
+        }
+    }
+}
+
+impl WorkResult {
+    const ALL: [Self; 3] = [Self::Done, Self::Refused, Self::Failed];
+
+    /// Returns the word that the history file also has for this result.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Done => "done",
+            Self::Refused => "refused",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+impl WorkEnd {
+    fn parse(text: &str) -> Option<Self> {
+        let (at, code) = text.split_once('-')?;
+        let result = WorkResult::ALL.into_iter().find(|result| result.code() == code)?;
+        Some(Self { at: parse_unix_seconds(at)?, result })
+    }
+
+    fn field(self) -> String {
+        format!("{}-{}", self.at.as_second(), self.result.code())
+    }
+}
+
+impl SeriesPosition {
+    fn parse(text: &str) -> Option<Self> {
+        let [number, total, started_at, series] = text.split('-').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let position = Self {
+            number: number.parse().ok()?,
+            total: total.parse().ok()?,
+            started_at: parse_unix_seconds(started_at)?,
+            series: Nonce::parse(series)?,
+        };
+        (1..=position.total).contains(&position.number).then_some(position)
+    }
+
+    fn field(&self) -> String {
+        let Self { number, total, started_at, series } = self;
+        format!("{number}-{total}-{}-{series}", started_at.as_second())
+    }
+}
+
+impl WorkRecord {
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let [at, nonce, task, position, end, droplets, name, host] =
+            fields.split(':').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        let droplets = droplets.split('-').map(|id| id.parse().ok().map(DropletId));
+        Some(Self {
+            at: parse_unix_seconds(at)?,
+            nonce: Nonce::parse(nonce)?,
+            task: Task::ALL.into_iter().find(|known| known.code() == task)?,
+            droplets: droplets.collect::<Option<_>>()?,
+            name: name.replace('_', "."),
+            position: if position.is_empty() {
+                None
+            } else {
+                Some(SeriesPosition::parse(position)?)
+            },
+            end: if end.is_empty() { None } else { Some(WorkEnd::parse(end)?) },
+            host: host.to_owned(),
+        })
+    }
+
+    /// Parses a tag that belongs to this clone prefix.
+    pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if !tag.starts_with(WORK_RECORD) {
+            return None;
+        }
+        if let TagValue::WorkRecord(record) = Tag::of(prefix, tag)?.value {
+            Some(*record)
+        } else {
+            None
+        }
+    }
+
+    /// Returns one record for each operation that these tags name, the newest last.
+    pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
+        Self::merge(tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)))
+    }
+
+    /// Joins the records of each operation, and sorts the result with the newest last.
+    pub(crate) fn merge(records: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut by_operation: BTreeMap<(Timestamp, Nonce), Self> = BTreeMap::new();
+        for record in records {
+            let key = (record.at, record.nonce.clone());
+            let known = by_operation.entry(key).or_insert_with(|| record.clone());
+            known.end = known.end.or(record.end);
+            known.droplets.extend(record.droplets);
+            known.droplets.sort();
+            known.droplets.dedup();
+        }
+        by_operation.into_values().collect()
+    }
+
+    /// Returns the record as one tag, or as several if its droplets do not fit into one.
+    pub fn tags(&self, prefix: &str) -> Vec<String> {
+        let start = format!(
+            "{WORK_RECORD}{prefix}:{}:{}:{}:{}:{}",
+            self.at.as_second(),
+            self.nonce,
+            self.task.code(),
+            self.position.as_ref().map(SeriesPosition::field).unwrap_or_default(),
+            self.end.map(WorkEnd::field).unwrap_or_default(),
+        );
+        let end = format!("{}:{}", name_label(&self.name), host_label(&self.host));
+
+        let room = MAX_TAG_LENGTH.saturating_sub(start.len() + end.len() + 1);
+        let tag = |droplets: &[DropletId]| {
+            let ids: Vec<String> = droplets.iter().map(DropletId::to_string).collect();
+            format!("{start}:{}:{end}", ids.join("-"))
+        };
+        self.droplets.chunks((room / MAX_ID).max(1)).map(tag).collect()
+    }
+
+    /// Returns the records that are still kept. `records` must be sorted, oldest first.
+    pub(crate) fn kept(records: &[Self], now: Timestamp) -> &[Self] {
+        &records[count_expired(records, |record| record.at, now)..]
+    }
+
+    /// Returns those of these tags whose records are no longer kept.
+    pub(crate) fn expired_tags(prefix: &str, tags: &[&str], now: Timestamp) -> Vec<String> {
+        let records = Self::parse_all(prefix, tags.iter().copied());
+        let kept: BTreeSet<&Nonce> = Self::kept(&records, now).iter().map(|it| &it.nonce).collect();
+
+        let is_expired =
+            |tag: &str| Self::parse(prefix, tag).is_some_and(|it| !kept.contains(&it.nonce));
+        tags.iter().copied().filter(|tag| is_expired(tag)).map(str::to_owned).collect()
+    }
+}
+
+impl Observation {
+    /// Returns true if the operation of a record has not ended, and still shows signs of life.
+    pub fn is_running(&self, record: &WorkRecord) -> bool {
+        if record.end.is_some() {
+            return false;
+        }
+        self.live_locks().any(|lock| lock.nonce == record.nonce)
+            || self.live_reservations().any(|(_, reservation)| reservation.nonce == record.nonce)
+    }
+}
+
+/// Returns the name of a droplet with the characters that a tag allows. No name has a `_`.
+fn name_label(name: &str) -> String {
+    let allowed = name.chars().filter(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.'));
+    allowed.take(MAX_NAME).collect::<String>().replace('.', "_")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_780_000_000 + second).unwrap()
+    }
+
+    fn random_record(rng: &mut fastrand::Rng) -> WorkRecord {
+        let first_id = rng.u64(1..10_000_000_000);
+        let total = rng.usize(1..=1000);
+        let position = SeriesPosition {
+            number: rng.usize(1..=total),
+            total,
+            started_at: at(-600),
+            series: Nonce::new(rng.u64(..)),
+        };
+        let end = WorkEnd { at: at(60), result: rng.choice(WorkResult::ALL).unwrap() };
+        WorkRecord {
+            at: at(0),
+            nonce: Nonce::new(rng.u64(..)),
+            task: rng.choice(Task::ALL).unwrap(),
+            droplets: (first_id..first_id + rng.u64(1..40)).map(DropletId).collect(),
+            name: "web-1.example.com".repeat(3)[..rng.usize(1..=MAX_NAME)].to_owned(),
+            position: rng.bool().then_some(position),
+            end: rng.bool().then_some(end),
+            host: "h".repeat(rng.usize(..=40)),
+        }
+    }
+
+    #[test]
+    fn any_record_fits_into_valid_tags_and_is_read_back() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..300 {
+            let record = random_record(&mut rng);
+            let prefix = "w".repeat(rng.usize(1..=40));
+            let mut tags = record.tags(&prefix);
+            for tag in &tags {
+                let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-:".contains(&byte);
+                assert!(tag.len() <= MAX_TAG_LENGTH && tag.bytes().all(is_allowed), "{tag}");
+            }
+
+            // A late list still has the tags from the start of the operation.
+            tags.extend(WorkRecord { end: None, ..record.clone() }.tags(&prefix));
+            rng.shuffle(&mut tags);
+            assert_eq!(WorkRecord::parse_all("other", tags.iter().map(String::as_str)), []);
+            assert_eq!(WorkRecord::parse_all(&prefix, tags.iter().map(String::as_str)), [record]);
+        }
+    }
+
+    #[test]
+    fn all_tags_of_a_record_expire_after_a_week() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let old = random_record(&mut rng).tags("web");
+        let new = WorkRecord { at: at(86_400), ..random_record(&mut rng) }.tags("web");
+        let all: Vec<&str> = old.iter().chain(&new).map(String::as_str).chain(["web"]).collect();
+        assert_eq!(WorkRecord::expired_tags("web", &all, at(7 * 86_400)), [""; 0]);
+        assert_eq!(WorkRecord::expired_tags("web", &all, at(7 * 86_400 + 1)), old);
+    }
+}
