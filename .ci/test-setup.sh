@@ -9,6 +9,9 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ] || [ ! -x /usr/bin/caddy ] || [ ! -x /usr/sbin/logrotate ]; then
     .ci/apt-install nginx apache2 caddy logrotate
   fi
+  if [ ! -x /usr/bin/celery ] || [ ! -d /usr/lib/python3/dist-packages/redis ]; then
+    .ci/apt-install celery python3-redis
+  fi
 
   # For tests/multiplexers/run.
   hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect

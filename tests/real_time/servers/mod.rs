@@ -1,8 +1,9 @@
-//! The tests that start real servers on this machine: `sshd`, load balancers, web servers, Redis
-//! and Prometheus. They are ignored, because a fresh machine has none of these.
+//! The tests that start real servers on this machine: `sshd`, load balancers, web servers, Redis,
+//! Celery and Prometheus. They are ignored, because a fresh machine has none of these.
 
 mod account;
 mod busy_release;
+mod celery;
 mod drain;
 mod fast_path;
 mod first_minute;

@@ -34,14 +34,14 @@ redis-cli -e -s ~/redis.sock incr "quiet:$DROPSCALE_DROPLET" || exit 1
 [ "$(redis-cli -e -s ~/redis.sock hexists running "$DROPSCALE_DROPLET")" = 0 ] || exit 75"#;
 
 /// A program that is killed with its children when this is dropped.
-struct Process(Child);
+pub struct Process(Child);
 
 impl Process {
     fn start(command: &mut Command) -> Self {
         Self(command.process_group(0).stdin(Stdio::null()).spawn().unwrap())
     }
 
-    fn start_quietly(command: &mut Command) -> Self {
+    pub fn start_quietly(command: &mut Command) -> Self {
         Self::start(command.stdout(Stdio::null()).stderr(Stdio::null()))
     }
 }
@@ -53,7 +53,17 @@ impl Drop for Process {
     }
 }
 
-fn redis(socket: &Path, line: &str) -> String {
+pub fn start_redis(socket: &Path) -> Process {
+    let server = Process::start_quietly(
+        Command::new("redis-server")
+            .args(["--port", "0", "--save", "", "--unixsocket"])
+            .arg(socket),
+    );
+    poll::until("answer from Redis", || redis(socket, "ping") == "PONG");
+    server
+}
+
+pub fn redis(socket: &Path, line: &str) -> String {
     let output =
         Command::new("redis-cli").arg("-s").arg(socket).args(line.split(' ')).output().unwrap();
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -98,11 +108,7 @@ impl Site {
         let (socket, write) = (home.path().join("redis.sock"), |name, text: &str| {
             fs::write(home.path().join(name), text).unwrap();
         });
-        let redis = Process::start_quietly(
-            Command::new("redis-server")
-                .args(["--port", "0", "--save", "", "--unixsocket"])
-                .arg(&socket),
-        );
+        let redis = start_redis(&socket);
         let target = format!("127.0.0.1:{}", export(socket));
         write(
             "prometheus.yml",
@@ -119,15 +125,13 @@ impl Site {
             home.path().display()
         );
         write("config.toml", &configuration(&settings));
-        let site = Self {
+        Self {
             api: Api::new(0, 0.1),
             workers: BTreeMap::new(),
             _redis: redis,
             prometheus_port,
             home,
-        };
-        poll::until("answer from Redis", || site.redis("ping") == "PONG");
-        site
+        }
     }
 
     fn redis(&self, line: &str) -> String {
