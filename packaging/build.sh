@@ -65,6 +65,9 @@ write_checksum() {
 collect_notices() {
   mkdir -p "$files/notices"
   packaging/notices.sh "$target" > "$files/notices/crates.txt"
+  if [[ $target == *-linux-* ]]; then
+    packaging/libc_notices.sh "$target" > "$files/notices/libc.txt"
+  fi
 
   local of_rust
   of_rust=$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html
