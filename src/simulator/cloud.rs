@@ -90,6 +90,13 @@ impl SimulatedCloud {
         &self.world
     }
 
+    /// Returns the actions on all droplets, including deleted ones, without a request.
+    pub(crate) fn all_actions(&self) -> Vec<DropletAction> {
+        self.world.with(|world| {
+            world.all_actions().map(|action| to_droplet_action(action, world.now_ms())).collect()
+        })
+    }
+
     async fn call<T>(
         &self,
         method: &'static str,

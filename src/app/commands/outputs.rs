@@ -1,6 +1,7 @@
 //! What the commands would say about a cluster, for tests in virtual time.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +9,13 @@ use serde_json::Value;
 
 use super::start::doctor;
 use super::text;
+use super::watch::history;
 use crate::app::program::cluster_flags::ClusterFlags;
-use crate::app::program::console::Style;
+use crate::app::program::console::{Console, Style};
 use crate::app::program::json::{self, DropletHistory, StatusValues};
+use crate::app::program::options::{Global, Output};
 use crate::app::program::session::Session;
+use crate::config::Environment;
 use crate::control::doctor::check_capacity;
 use crate::control::scaling::Nonces;
 use crate::control::worker::{AppState, ClusterSetup, Controller, Evaluation};
@@ -59,6 +63,18 @@ impl CommandOutputs {
         let (of_status, of_doctor) =
             tokio::join!(examine(Session::status_metrics()), examine(doctor::metrics()));
         Some(Self { doctor: of_doctor?.doctor, ..of_status? })
+    }
+
+    /// Returns what `history` prints on a machine with this state folder, with one line for each row.
+    pub async fn history(
+        cloud: &Arc<SimulatedCloud>,
+        setup: &ClusterSetup,
+        folder: &Path,
+    ) -> Option<String> {
+        let global = Global { output: Some(Output::Text), ..Global::default() };
+        let mut console = Console::new(&global, &Environment::default());
+        console.style = Style { color: false, ascii: false, wide: false, width: Some(1000) };
+        history::table(cloud, &setup.spec, folder, console).await.ok()
     }
 
     /// Returns the first words of the likely cause that a control loop has published.

@@ -43,24 +43,25 @@ pub async fn read(
     environment: &Environment,
     console: Console,
 ) -> CloudHistory {
-    let history = Box::pin(read_parts(config, global, environment, console)).await;
-    or_nothing(history, "only the history file", console)
+    let history = async {
+        let client = connect(config, global, environment, console)?;
+        read_parts(client.clone(), read_actions(&client), &config.cluster().spec, console).await
+    };
+    or_nothing(Box::pin(history).await, "only the history file", console)
 }
 
 /// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number
 /// of droplets.
-async fn read_parts(
-    config: &Config,
-    global: &Global,
-    environment: &Environment,
+pub async fn read_parts(
+    client: Arc<dyn Cloud>,
+    actions: impl Future<Output = Result<Vec<DropletAction>, CloudError>>,
+    spec: &Arc<ClusterSpec>,
     console: Console,
 ) -> Result<CloudHistory, Failure> {
-    let client = connect(config, global, environment, console)?;
-    let spec = &config.cluster().spec;
     let (droplets, account, actions, tags) = future::join4(
         in_time(client.droplets(&spec.tag)),
         in_time(client.account()),
-        in_time(read_actions(&client)),
+        in_time(actions),
         in_time(client.tags()),
     )
     .await;
@@ -112,7 +113,7 @@ async fn read_actions(client: &Client) -> Result<Vec<DropletAction>, CloudError>
 }
 
 async fn read_releases(
-    client: Arc<Client>,
+    client: Arc<dyn Cloud>,
     spec: &Arc<ClusterSpec>,
 ) -> Result<Vec<PastRelease>, Failure> {
     let metrics = MetricSelection::default();

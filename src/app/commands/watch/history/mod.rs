@@ -10,6 +10,7 @@ mod summary;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -30,9 +31,10 @@ use crate::control::recording::{
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{DropletId, ScalingRecord, advise};
+use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, advise};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
+use crate::simulator::SimulatedCloud;
 use crate::util::amount::plural;
 use cloud::CloudHistory;
 use own::Identity;
@@ -147,6 +149,21 @@ pub async fn run(
         return follow(tail, &folder, filter, printer).await;
     }
     Ok(Exit::Done)
+}
+
+/// Returns the table that a machine with this state folder would print, for tests in virtual time.
+pub async fn table(
+    client: &Arc<SimulatedCloud>,
+    spec: &Arc<ClusterSpec>,
+    folder: &Path,
+    console: Console,
+) -> Result<String, Failure> {
+    let records = read_journal(folder, console)?;
+    let actions = async { Ok(client.all_actions()) };
+    let cloud = cloud::read_parts(client.clone(), actions, spec, console).await?;
+
+    let mut printer = HistoryPrinter::new(&HistoryArgs::default(), &cloud, console);
+    Ok(printer.render(&merge(records, RecordedPeriod::default(), Vec::new(), cloud), None))
 }
 
 /// An invalid configuration is only a warning, since the history file can be read without one.
