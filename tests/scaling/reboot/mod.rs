@@ -77,7 +77,8 @@ impl Bench {
     /// Leaves out the tags that the base droplet has for the whole cluster.
     pub fn droplets(&self) -> Droplets {
         let is_own = |tag: &&String| {
-            !["dropscale-seen:", "dropscale:claim:"].iter().any(|it| tag.starts_with(it))
+            let of_cluster = ["dropscale-seen:", "dropscale:claim:", "dropscale-work:"];
+            !of_cluster.iter().any(|it| tag.starts_with(it))
         };
         self.world.with(|world| {
             let members = &world.balancers().last().unwrap().members;

@@ -107,6 +107,7 @@ impl Checker {
                     "dropscale-full:",
                     "dropscale-out:",
                     "dropscale-waiting:",
+                    "dropscale-work:",
                 ]
                 .iter()
                 .any(|start| tag.starts_with(start))
