@@ -106,8 +106,8 @@ impl<'a> Context<'a> {
         Reservation::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
     }
 
-    /// Returns true if another machine may be bringing this droplet back. While `power-on` or `attach`
-    /// has the lock, it marks no droplet, so that lock counts for every droplet that does not serve.
+    /// Returns true if another machine may be bringing this droplet back. A lock without a work
+    /// record counts for every droplet that does not serve.
     fn may_be_worked_on_elsewhere(&self, id: DropletId) -> bool {
         let Some(observation) = self.cluster.observation() else { return false };
         let Some(member) = observation.member(id) else { return false };
@@ -116,7 +116,7 @@ impl<'a> Context<'a> {
         if !member.serves() && holds.any(|hold| hold.applies(self.now)) {
             return true;
         }
-        if self.cluster.running().is_some() || RunningOperation::find(self).is_none() {
+        if !RunningOperation::find(self).is_some_and(|running| running.is_unexplained()) {
             return false;
         }
         if observation.activity().is_some() {

@@ -81,6 +81,7 @@ fn cluster(readings: &[Option<(f64, f64)>]) -> Observation {
             attached: true,
             health: Health::Healthy,
             failing_since: None,
+            is_returning: false,
             is_sampled: true,
             readings: BTreeMap::new(),
             last_sample: None,

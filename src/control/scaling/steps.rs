@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState};
-use crate::model::cluster::{DropletStatus, Lock, Member, Stage, Timing};
+use crate::model::cluster::{CurrentWork, DropletStatus, Member, Timing, WorkKind};
 use crate::model::policy::ScalingAction;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,47 +153,38 @@ fn has_entered(phases: &[PhaseState], phase: Phase) -> bool {
     phase.words().is_some() && phases.iter().any(|state| state.phase == phase)
 }
 
-/// Reconstructs an operation of another machine from its lock and the state of its droplets.
-pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
-    let mut added = Vec::new();
-    let mut removed = Vec::new();
-    for member in members {
-        match member.stage() {
-            Stage::Creating | Stage::Joining => {
-                if !member.droplet.has_handover_tag() {
-                    added.push(member);
-                }
-            }
-            Stage::Abandoned => {
-                if member.droplet.has_handover_tag() {
-                    removed.push(member);
-                } else {
-                    added.push(member);
-                }
-            }
-            Stage::Leaving => removed.push(member),
-            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {}
+impl From<WorkKind> for Kind {
+    fn from(kind: WorkKind) -> Self {
+        match kind {
+            WorkKind::Add => Self::Up,
+            WorkKind::Remove => Self::Down,
+            WorkKind::Task(task) | WorkKind::AfterTask(task) => task.into(),
+            WorkKind::Replace => Self::Replacement,
+            WorkKind::Unknown => Self::Recover,
         }
     }
+}
 
-    let (kind, affected) = if !added.is_empty() {
-        (Kind::Up, added)
-    } else if !removed.is_empty() {
-        (Kind::Down, removed)
-    } else {
-        (Kind::Recover, Vec::new())
-    };
-    let tags = affected
-        .iter()
-        .filter_map(|member| member.droplet.pending().or_else(|| member.droplet.draining()));
-    let started_at = tags.map(|tag| tag.at).min().unwrap_or(lock.at);
-
-    let mut clones: Vec<CloneProgress> =
-        affected.iter().map(|member| clone_progress(kind, member, started_at)).collect();
+/// Reconstructs an operation of another process. Only the tags of a clone that is added or removed
+/// show its steps.
+pub(crate) fn reconstruct(work: &CurrentWork<'_>) -> OperationState {
+    let kind = Kind::from(work.kind);
+    let started_at = work.started_at;
+    let mut clones = Vec::new();
+    for member in &work.droplets {
+        let clone = clone_progress(kind, member, started_at);
+        match work.kind {
+            WorkKind::Add | WorkKind::Remove => clones.push(clone),
+            WorkKind::Task(_) | WorkKind::AfterTask(_) | WorkKind::Replace => {
+                clones.push(CloneProgress { phases: Vec::new(), ..clone });
+            }
+            WorkKind::Unknown => {}
+        }
+    }
     if clones.is_empty() {
         clones.push(CloneProgress::default());
     }
-    let nonce = lock.nonce.clone();
+    let nonce = work.nonce.clone();
     let reason = String::new();
     OperationState { nonce, kind, reason, started_at, clones, outcome: None, ended_at: None }
 }

@@ -1,19 +1,12 @@
-//! What the holder of the lock is doing, as far as the droplets show it. The lock itself only names
-//! a machine.
+//! Which changes the droplets' tags show, as far as that decides whether a person's change may go
+//! first. `current_work` has the words for them.
 
-use std::fmt;
 use std::time::Duration;
 
-use super::{
-    ClusterSpec, DropletId, Member, Motive, Observation, Stage, Tag, TagValue, elapsed,
-    format_duration, short_list,
-};
+use super::{ClusterSpec, DropletId, Member, Motive, Observation, Stage, Tag, TagValue, elapsed};
 
-/// The usual durations of an operation's steps, which are used to estimate its remaining time.
-const CREATION_TIME: Duration = Duration::from_secs(60);
-const JOINING_TIME: Duration = Duration::from_secs(60);
-const REMOVAL_TIME: Duration = Duration::from_secs(90);
-const RETURN_TIME: Duration = Duration::from_secs(180);
+/// How long one step of a series usually takes.
+pub(crate) const RETURN_TIME: Duration = Duration::from_secs(180);
 
 /// How long after an addition has taken the lock its clones can be missing from a current list.
 const TIME_TO_SHOW: Duration = Duration::from_secs(20);
@@ -26,10 +19,7 @@ pub(crate) fn time_to_show_addition(lag: Duration) -> Duration {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Activity<'a> {
-    /// What the operation does, such as `adding`.
-    verb: &'static str,
     droplets: Vec<&'a Member>,
-    time_left: Duration,
     /// Why the operation adds clones. `None` if it adds none.
     pub addition: Option<Addition>,
 }
@@ -46,11 +36,6 @@ pub(crate) enum Addition {
 }
 
 impl Activity<'_> {
-    /// Describes the operation without its remaining time, such as `adding web003`.
-    pub fn describe(&self) -> String {
-        format!("{} {}", self.verb, short_list(&self.droplets, |it| it.droplet.name.clone()))
-    }
-
     /// Returns true while a clone exists, and is being prepared, attached or checked.
     pub fn has_joining_clone(&self) -> bool {
         self.droplets.iter().any(|clone| clone.stage() == Stage::Joining)
@@ -63,14 +48,6 @@ impl Activity<'_> {
     }
 }
 
-impl fmt::Display for Activity<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let minutes = self.time_left.as_secs().div_ceil(60).max(1);
-        let time = format_duration(Duration::from_secs(minutes * 60));
-        write!(f, "{}, which usually takes about {time} more", self.describe())
-    }
-}
-
 impl Observation {
     /// Returns what the operation that is running does, if it has marked any droplet.
     pub(crate) fn activity(&self) -> Option<Activity<'_>> {
@@ -78,25 +55,10 @@ impl Observation {
             self.members.iter().filter(|it| is_marked(it) && !self.is_set_aside(it)).collect()
         };
 
-        let leaving = marked(|it| matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
-        if !leaving.is_empty() {
-            let time_left = REMOVAL_TIME;
-            return Some(Activity {
-                verb: "removing",
-                droplets: leaving,
-                time_left,
-                addition: None,
-            });
-        }
-        let rolling = marked(Member::is_rolling);
-        if !rolling.is_empty() {
-            let time_left = RETURN_TIME;
-            return Some(Activity {
-                verb: "working on",
-                droplets: rolling,
-                time_left,
-                addition: None,
-            });
+        let others =
+            marked(|it| it.is_rolling() || matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
+        if !others.is_empty() {
+            return Some(Activity { droplets: others, addition: None });
         }
 
         // Clones that were handed over only count if the operation has none of its own.
@@ -104,15 +66,8 @@ impl Observation {
         if clones.iter().any(|clone| !self.handover(clone).is_open()) {
             clones.retain(|clone| !self.handover(clone).is_open());
         }
-        let newest = clones.last()?;
-        let usual_time =
-            self.creation_time.unwrap_or(CREATION_TIME) + self.preparation_time() + JOINING_TIME;
-        Some(Activity {
-            verb: "adding",
-            time_left: usual_time.saturating_sub(elapsed(newest.droplet.created_at, self.at)),
-            addition: clones.first().map(|clone| self.addition_of(clone)),
-            droplets: clones,
-        })
+        let addition = Some(self.addition_of(clones.first()?));
+        Some(Activity { droplets: clones, addition })
     }
 
     fn addition_of(&self, clone: &Member) -> Addition {

@@ -27,6 +27,9 @@ pub struct Member {
     /// Since when the health check has failed without a break, or the creation of a droplet that has
     /// never passed it. `None` unless it fails now.
     pub failing_since: Option<Timestamp>,
+    /// True if planned work explains why it fails the health check. That is no problem yet, but the
+    /// droplet does not serve either.
+    pub is_returning: bool,
     /// During a release, the droplet that this one replaces, as long as that droplet exists.
     pub replaces: Option<DropletId>,
     /// False if its metrics are not read at the moment, because the cluster is too large to read
@@ -49,6 +52,7 @@ impl Member {
             attached,
             health: Health::Unknown,
             failing_since: None,
+            is_returning: false,
             replaces: None,
             is_sampled: true,
             readings: BTreeMap::new(),
@@ -92,6 +96,11 @@ impl Member {
     /// Returns true if it handles requests: in rotation and not failing the health check.
     pub fn serves(&self) -> bool {
         self.is_in_rotation() && self.health != Health::Unhealthy
+    }
+
+    /// Returns true if it fails the health check, and no planned work explains that.
+    pub(crate) fn fails_check(&self) -> bool {
+        self.health == Health::Unhealthy && !self.is_returning
     }
 
     /// Returns the record of the scaling that has created it, while that is kept.

@@ -9,6 +9,7 @@ mod advice;
 mod arguments;
 mod arrival;
 mod billing;
+mod current_work;
 mod finishing;
 mod format;
 mod hook;
@@ -40,6 +41,7 @@ pub(crate) use arrival::{Arrival, Handover};
 pub(crate) use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub(crate) use billing::cost::Cost;
 pub use billing::cost::Price;
+pub(crate) use current_work::{CurrentWork, WorkKind};
 pub use finishing::StuckDrain;
 pub use format::format_duration;
 pub(crate) use format::{

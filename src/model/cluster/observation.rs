@@ -8,7 +8,8 @@
 //! | Which droplets exist, serve or may be removed? What do they report and cost? | this one |
 //! | Is anything missing? Does a lock, cooldown, backoff, pause or limit apply? | this one |
 //! | How do droplets get work? How does a message name one? | `intake`, `advice` |
-//! | What is the running operation doing? Which clones are on their way? | `activity`, `arrival` |
+//! | What is going on? Who may go first? | `current_work`, `activity` |
+//! | Which clones are on their way? | `arrival` |
 //! | Which clones are finishing their jobs? | `finishing` |
 //! | What is stuck, what has failed, and when is it retried? | `stuck`, `tags::failure` |
 //! | Which version is in use, and which droplet runs which? | `releases::versions` |

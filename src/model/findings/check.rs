@@ -203,7 +203,7 @@ fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<
 fn check_health(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
     let failure = observation.mass_failure()?;
     let mut failing =
-        observation.members.iter().filter(|member| member.is_in_rotation() && !member.serves());
+        observation.members.iter().filter(|member| member.is_in_rotation() && member.fails_check());
     let lasting = failing.find(|member| !may_be_rebooting(member, observation, spec))?;
     let command = observation.health_check_command(&lasting.droplet);
     Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })

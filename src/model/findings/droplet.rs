@@ -230,7 +230,7 @@ fn check_health(
     // A new droplet fails the check until it has booted.
     let age = elapsed(observation.booted_at(member), observation.at);
     let is_new = age <= spec.timing.boot + spec.timing.health_known();
-    if member.health != Health::Unhealthy || is_new {
+    if !member.fails_check() || is_new {
         return None;
     }
 

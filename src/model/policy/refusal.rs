@@ -506,9 +506,11 @@ impl Refusal {
             return text.into();
         }
         if self.yields_to_other_work()
-            && let Some(activity) = observation.activity()
+            && let Some(work) = observation.current_work().first()
+            && observation.lock().is_some()
+            && !work.droplets.is_empty()
         {
-            return self.message().then(format!(". It is {activity}"));
+            return self.message().then(format!(". {}", work.describe_delay(observation)));
         }
         if let Some(id) = self.taken_out_clone(observation) {
             let text = self.message().then(", because it was taken out. To delete it, ");

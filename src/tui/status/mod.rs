@@ -183,7 +183,7 @@ impl Status {
         }
 
         let in_rotation = members.iter().filter(|member| member.is_in_rotation());
-        let unhealthy = in_rotation.filter(|member| member.health == Health::Unhealthy).count();
+        let unhealthy = in_rotation.filter(|member| member.fails_check()).count();
         if unhealthy > 0 {
             let status = Self::new(Level::Warning, format!("{unhealthy} unhealthy"));
             troubles.push((Rank::Warning, status.or_short(format!("{unhealthy} failing"))));
@@ -215,11 +215,14 @@ impl Status {
     /// Describes how a droplet is.
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
         if let Some(activity) = Activity::of(member, cluster) {
-            return Self::new(Level::Info, present_participle(activity.phase, activity.is_removed));
+            return Self::new(Level::Info, activity.word());
         }
 
         if cluster.observation().is_some_and(|seen| seen.is_set_aside(member)) {
             return Self::new(Level::Warning, "stuck");
+        }
+        if let Some(word) = cluster.observation().and_then(|seen| seen.work_word(member)) {
+            return Self::new(Level::Info, word);
         }
         if cluster.observation().is_some_and(|seen| seen.is_attachment_unknown(member)) {
             return Self { symbol: "●", ..Self::new(Level::Info, "active") };
@@ -281,6 +284,7 @@ fn has_unknown_errors(context: &Context) -> bool {
 /// What the running operation does to a droplet. The operation knows it before a refresh shows it.
 struct Activity {
     phase: Phase,
+    kind: Kind,
     is_removed: bool,
 }
 
@@ -296,7 +300,23 @@ impl Activity {
         let clone = operation.clones.iter().find(|clone| clone.droplet == Some(id))?;
         let is_removed = operation.kind.direction() == ScalingAction::Down
             || clone.phases.iter().any(|step| step.phase == Phase::Delete);
-        Some(Self { phase: clone.current()?.phase, is_removed })
+        Some(Self { phase: clone.current()?.phase, kind: operation.kind, is_removed })
+    }
+
+    /// Returns what the droplet is doing.
+    fn word(&self) -> &'static str {
+        match self.phase {
+            _ if matches!(self.kind, Kind::Reboot | Kind::PowerCycle) => "rebooting",
+            Phase::Cleanup if self.is_removed => "deleting",
+            Phase::Lock | Phase::Create => "creating",
+            Phase::Boot => "booting",
+            Phase::Health => "checking",
+            Phase::Attach | Phase::Cleanup => "joining",
+            Phase::Mark | Phase::Detach | Phase::Drain => "draining",
+            Phase::Command => "running",
+            Phase::Shutdown => "stopping",
+            Phase::Delete => "deleting",
+        }
     }
 }
 
@@ -304,21 +324,6 @@ impl Activity {
 pub(super) fn is_being_drained(member: &Member, cluster: &ClusterState) -> bool {
     let Some(activity) = Activity::of(member, cluster) else { return false };
     matches!(activity.phase, Phase::Mark | Phase::Detach | Phase::Drain)
-}
-
-/// What a droplet is doing during a phase.
-fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
-    match phase {
-        Phase::Cleanup if is_removed => "deleting",
-        Phase::Lock | Phase::Create => "creating",
-        Phase::Boot => "booting",
-        Phase::Health => "checking",
-        Phase::Attach | Phase::Cleanup => "joining",
-        Phase::Mark | Phase::Detach | Phase::Drain => "draining",
-        Phase::Command => "running",
-        Phase::Shutdown => "stopping",
-        Phase::Delete => "deleting",
-    }
 }
 
 /// Returns the age of the displayed data if it is older than it should be.

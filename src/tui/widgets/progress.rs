@@ -13,8 +13,8 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{DropletStep, Kind, OperationState, Phase, StepState, reconstruct};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    DropletId, Member, Observation, ReleaseState, Stage, elapsed, format_duration,
-    format_time_left, short_list,
+    CurrentWork, DropletId, Member, Observation, ReleaseState, Stage, WorkKind, elapsed,
+    format_duration, format_time_left, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -34,8 +34,8 @@ pub struct RunningOperation<'a> {
     pub is_release_step: bool,
     /// The kind of change that the operation makes to its droplets.
     kind: Kind,
-    /// The machine that runs the operation, if that is another one.
-    machine: Option<String>,
+    /// What the tags say about the operation, if another process runs it.
+    elsewhere: Option<CurrentWork<'a>>,
 }
 
 impl<'a> RunningOperation<'a> {
@@ -46,37 +46,46 @@ impl<'a> RunningOperation<'a> {
         };
 
         let is_release_step = operation.kind.is_release_step();
-        let kind = if resumes_addition(operation, context) { Kind::Up } else { operation.kind };
+        let kind = apparent_kind(operation, context);
         let mut title = kind.words().activity.to_owned();
         if is_release_step && let Some(release) = describe_release(context) {
             title = release;
         }
-        Some(Self { state: Cow::Borrowed(operation), title, is_release_step, kind, machine: None })
+        let state = Cow::Borrowed(operation);
+        Some(Self { state, title, is_release_step, kind, elsewhere: None })
     }
 
-    /// Returns the operation of another machine.
+    /// Returns the work of another process, or what ours only waits for.
     fn find_elsewhere(context: &Context<'a>) -> Option<Self> {
         let observation = context.cluster.observation()?;
-        // Data from before the end of our own operation may still show its lock.
+        // Data from before the end of our own operation may still show it.
         let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
-        let lock = observation.live_locks().find(|lock| Some(&lock.nonce) != our_nonce)?;
+        let work =
+            observation.current_work().into_iter().find(|it| Some(&it.nonce) != our_nonce)?;
 
-        let machine = lock.host.clone().unwrap_or_else(|| "Another machine".to_owned());
-        let state = reconstruct(lock, &observation.members);
-        let of_release = release_activity(&state, observation, context);
+        let state = reconstruct(&work);
+        let of_release = release_activity(&work, observation, context);
         let is_release_step = of_release.is_some();
-        let activity = match (of_release, state.kind.direction()) {
-            (Some(activity), _) => activity,
-            (None, ScalingAction::NoChange) => "working on this cluster".to_owned(),
-            (None, _) => state.kind.words().activity.to_lowercase(),
+        let predicate = match (of_release, work.kind) {
+            (Some(activity), _) => format!("is {activity}"),
+            (None, WorkKind::Add | WorkKind::Remove) => {
+                format!("is {}", state.kind.words().activity.to_lowercase())
+            }
+            (None, WorkKind::Unknown) => work.predicate("this cluster"),
+            (None, _) => work.predicate(&plural(work.droplets.len(), "droplet")),
         };
         Some(Self {
             kind: state.kind,
             state: Cow::Owned(state),
-            title: format!("{machine} is {activity}"),
+            title: format!("{} {predicate}", work.machine()),
             is_release_step,
-            machine: Some(machine),
+            elsewhere: Some(work),
         })
+    }
+
+    /// Returns true if another process has the lock, and nothing says what it does.
+    pub fn is_unexplained(&self) -> bool {
+        self.elsewhere.as_ref().is_some_and(|work| work.kind == WorkKind::Unknown)
     }
 
     /// Returns how many droplets serve now, and how many will afterwards, if that differs.
@@ -119,15 +128,11 @@ impl<'a> RunningOperation<'a> {
 
         let all = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
         let counted = if count == 1 { all.clone() } else { plural(count, "droplet") };
-        let with_droplets = |droplets: &str| {
-            let activity = match self.kind.verb() {
-                Some(verb) if !self.is_release_step => verb.ongoing(droplets),
-                _ => return format!("{}: {droplets}", self.title),
-            };
-            match &self.machine {
-                Some(machine) => format!("{machine} is {activity}"),
-                None => capitalize(&activity),
-            }
+        let with_droplets = |droplets: &str| match (&self.elsewhere, self.kind.verb()) {
+            _ if self.is_release_step => format!("{}: {droplets}", self.title),
+            (Some(work), _) => format!("{} {}", work.machine(), work.predicate(droplets)),
+            (None, Some(verb)) => capitalize(&verb.ongoing(droplets)),
+            (None, None) => format!("{}: {droplets}", self.title),
         };
         [with_droplets(&counted), with_droplets(if names.len() == count { &all } else { &counted })]
     }
@@ -147,7 +152,7 @@ impl<'a> RunningOperation<'a> {
             };
             return verb.completed(&subject, names.len());
         }
-        match &self.machine {
+        match &self.elsewhere {
             Some(_) => "the operation of another machine".to_owned(),
             None => "the running operation".to_owned(),
         }
@@ -156,8 +161,7 @@ impl<'a> RunningOperation<'a> {
     /// Returns the current step of the droplet that is furthest behind, and all of its steps.
     pub fn steps(&self, context: &Context) -> Option<[Line<'static>; 2]> {
         let operation = &*self.state;
-        // Another machine that moves no droplet during a release has no steps of its own to show.
-        if context.is_releasing() && self.machine.is_some() && operation.names().is_empty() {
+        if self.elsewhere.is_some() && operation.clones.iter().all(|it| it.phases.is_empty()) {
             return None;
         }
 
@@ -190,6 +194,15 @@ impl<'a> RunningOperation<'a> {
 
     /// Returns `about 8s left`, or the elapsed time once the operation takes longer than usual.
     pub fn time_left(&self, context: &Context) -> String {
+        if let Some(work) = &self.elsewhere {
+            if let Some(series) = work.series {
+                return series.describe();
+            }
+            if work.kind == WorkKind::Replace {
+                return String::new();
+            }
+        }
+
         let time = self.time(context);
         if self.is_release_step || time.is_empty() {
             return time;
@@ -216,10 +229,7 @@ impl<'a> RunningOperation<'a> {
 
         let kind = self.state.kind;
         // Another machine that moves no droplet during a release is probably judging it.
-        if context.is_releasing()
-            && self.machine.is_some()
-            && kind.direction() == ScalingAction::NoChange
-        {
+        if context.is_releasing() && self.is_unexplained() {
             return String::new();
         }
 
@@ -235,14 +245,27 @@ impl<'a> RunningOperation<'a> {
     }
 }
 
+/// Returns the kind of an operation, but for a recovery what that does to its droplets.
+fn apparent_kind(operation: &OperationState, context: &Context) -> Kind {
+    if operation.kind != Kind::Recover {
+        return operation.kind;
+    }
+    if resumes_addition(operation, context) {
+        return Kind::Up;
+    }
+    let all_work = context.cluster.observation().map(Observation::current_work).unwrap_or_default();
+    let own = all_work.iter().find(|work| work.nonce == operation.nonce);
+    // A recovery can do different things to its droplets.
+    match own.filter(|work| work.droplets.len() == operation.clones.len()) {
+        Some(work) => work.kind.into(),
+        None => Kind::Recover,
+    }
+}
+
 /// Returns true if a recovery only brings new clones into service, such as after an addition has
 /// stepped aside for a person.
 fn resumes_addition(operation: &OperationState, context: &Context) -> bool {
     let Some(observation) = context.cluster.observation() else { return false };
-    if operation.kind != Kind::Recover {
-        return false;
-    }
-
     let mut phases = operation.clones.iter().flat_map(|clone| &clone.phases);
     let removes =
         phases.any(|it| matches!(it.phase, Phase::Detach | Phase::Shutdown | Phase::Delete));
@@ -315,17 +338,15 @@ pub fn describe_release(context: &Context) -> Option<String> {
 
 /// Describes an operation of another machine that is a step of a release, and not scaling.
 fn release_activity(
-    operation: &OperationState,
+    work: &CurrentWork,
     observation: &Observation,
     context: &Context,
 ) -> Option<String> {
     observation.releasing?;
     let release = observation.release.as_ref()?;
-    let mut members = operation.droplets().filter_map(|id| observation.member(id));
-    let moves_clone = members.any(|member| observation.is_moved_by_release(member));
     // No tag marks the base droplet while it returns.
-    let moves_base = operation.droplets().next().is_none() && is_attaching(context);
-    if !moves_clone && !moves_base {
+    let moves_base = work.droplets.is_empty() && is_attaching(context);
+    if !work.is_release_step(observation) && !moves_base {
         return None;
     }
 

@@ -44,6 +44,7 @@ mod second_terminal;
 mod series;
 mod session;
 mod settings;
+mod shared_work;
 mod start_time;
 mod tabs;
 mod typing;

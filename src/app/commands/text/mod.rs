@@ -44,6 +44,10 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     let Evaluation { observation, decision, .. } = evaluation;
 
     let mut text = headline(&spec.name, evaluation, style);
+    for work in observation.current_work() {
+        text += &style.wrap(&safe(&work.describe(observation), style));
+        text.push('\n');
+    }
     if let Some(next) = next_limits(policy, observation) {
         let _ = writeln!(text, "Next limits: {next}");
     }
@@ -157,6 +161,8 @@ fn member_row(
     ];
     if observation.is_attachment_unknown(member) {
         cells.extend([plain("active"), plain("unknown")]);
+    } else if let Some(word) = observation.work_word(member) {
+        cells.extend([plain(word), plain("-")]);
     } else {
         cells.extend([plain(member.stage_word()), health(member, mark)]);
     }

@@ -43,6 +43,11 @@ impl Nonce {
         Self(format!("{}{index:02x}", self.0))
     }
 
+    /// Returns true if this is the nonce of that operation, or of one of its clones.
+    pub(crate) fn is_of(&self, operation: &Self) -> bool {
+        self.0.starts_with(&operation.0)
+    }
+
     pub(super) fn parse(text: &str) -> Option<Self> {
         (!text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit()))
             .then(|| Self(text.to_owned()))

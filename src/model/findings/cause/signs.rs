@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
+    DropletId, FEW_ERRORS, Member, Metric, Responses, Sample, last, quantile,
 };
 use crate::model::policy::evidence::diagnosis::{
     Evidence, HARMLESS_ERROR_SHARE, LoadDiagnosis, is_far_slower,
@@ -115,7 +115,7 @@ impl<'a> Signs<'a> {
                 self.now(member, Metric::Cpu).is_some_and(|it| it < usual_percent * IDLE_SHARE);
             let failed_first =
                 member.failing_since.is_none_or(|at| at <= self.started_at) && !has_traffic_risen;
-            member.health == Health::Unhealthy && (is_idle || failed_first)
+            member.fails_check() && (is_idle || failed_first)
         };
         self.droplets.iter().filter(|it| has_crashed(it)).map(|it| it.droplet.id).collect()
     }
@@ -257,9 +257,7 @@ impl<'a> Signs<'a> {
     /// Returns true if a droplet has started to fail its health check during the trouble.
     pub fn do_checks_fail(&self) -> bool {
         let since = self.started_at - self.evidence.policy.metrics_step * JOINING_STEPS;
-        self.running().any(|it| {
-            it.health == Health::Unhealthy && it.failing_since.is_some_and(|at| at >= since)
-        })
+        self.running().any(|it| it.fails_check() && it.failing_since.is_some_and(|at| at >= since))
     }
 
     /// Returns how many of the droplets are older than the trouble.

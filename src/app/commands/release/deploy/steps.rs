@@ -317,8 +317,10 @@ fn show_droplets(board: &mut Board, observation: &Observation) {
 
     step.rows.clear();
     step.droplets = members.iter().map(|member| member.droplet.name.clone()).collect();
-    if let Some(lock) = observation.lock() {
-        show_rows(board, &reconstruct(lock, &members));
+    let mut all_work = observation.current_work().into_iter();
+    if let Some(mut work) = all_work.find(|work| work.is_release_step(observation)) {
+        work.droplets.retain(|member| observation.is_moved_by_release(member));
+        show_rows(board, &reconstruct(&work));
     }
 }
 

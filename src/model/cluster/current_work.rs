@@ -1,0 +1,330 @@
+//! What is going on in a cluster, whichever process does it. The headline, the status of a droplet,
+//! `status` and the refusals all describe the same [`CurrentWork`], which follows from the tags.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::activity::RETURN_TIME;
+use super::{
+    Health, Lock, Member, Nonce, Observation, ReleaseState, Reservation, Role, SeriesPosition,
+    Stage, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration, round_estimate,
+    short_list,
+};
+
+/// The usual durations of an operation's steps, which are used to estimate its remaining time.
+const CREATION_TIME: Duration = Duration::from_secs(60);
+const JOINING_TIME: Duration = Duration::from_secs(60);
+const REMOVAL_TIME: Duration = Duration::from_secs(90);
+
+/// An operation that is running, or a series between two of its operations.
+#[derive(Debug, Clone)]
+pub(crate) struct CurrentWork<'a> {
+    pub kind: WorkKind,
+    pub droplets: Vec<&'a Member>,
+    /// The machine, if its tags name it.
+    pub host: Option<String>,
+    /// The ID of the operation, or of the series between two operations.
+    pub nonce: Nonce,
+    pub started_at: Timestamp,
+    pub series: Option<SeriesProgress>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkKind {
+    Add,
+    Remove,
+    Task(Task),
+    /// A series has finished this task on its droplets, and waits before its next step.
+    AfterTask(Task),
+    /// `replace` waits before or between its two operations.
+    Replace,
+    /// No tag says what the holder of the lock does, as with a reboot by version 0.13.0.
+    Unknown,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SeriesProgress {
+    number: usize,
+    total: usize,
+    time_left: Duration,
+}
+
+impl SeriesProgress {
+    /// Estimates the rest of a series from the time that its finished steps have taken.
+    fn new(record: &WorkRecord, position: &SeriesPosition, now: Timestamp) -> Self {
+        let SeriesPosition { number, total, started_at, .. } = *position;
+        let (finished, finished_at) = match record.end {
+            Some(end) => (number, end.at),
+            None => (number - 1, record.at),
+        };
+        let steps = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let per_step = elapsed(started_at, finished_at).checked_div(steps(finished));
+        let per_step = per_step.unwrap_or(RETURN_TIME);
+
+        let passed = elapsed(finished_at, now).min(per_step);
+        let time_left = per_step.saturating_mul(steps(total - finished)).saturating_sub(passed);
+        Self { number, total, time_left }
+    }
+
+    /// Returns a text such as `2 of 8, about 24m left`. A last step that is overdue has no estimate.
+    pub fn describe(self) -> String {
+        let Self { number, total, time_left } = self;
+        if time_left.is_zero() {
+            return format!("{number} of {total}");
+        }
+        format!("{number} of {total}, about {} left", format_duration(round_estimate(time_left)))
+    }
+}
+
+impl CurrentWork<'_> {
+    pub fn machine(&self) -> &str {
+        self.host.as_deref().unwrap_or("Another machine")
+    }
+
+    pub fn has_droplet(&self, member: &Member) -> bool {
+        self.droplets.iter().any(|it| it.droplet.id == member.droplet.id)
+    }
+
+    /// Returns what follows the machine in a sentence about these droplets: `is rebooting web003`.
+    pub fn predicate(&self, droplets: &str) -> String {
+        let verb = match self.kind {
+            WorkKind::Add => Verb::ADD,
+            WorkKind::Remove => Verb::REMOVE,
+            WorkKind::Task(task) => task.verb(),
+            WorkKind::Replace => Verb::REPLACE,
+            WorkKind::AfterTask(task) => return format!("has {}", task.verb().perfect(droplets)),
+            WorkKind::Unknown => return format!("is working on {droplets}"),
+        };
+        format!("is {}", verb.ongoing(droplets))
+    }
+
+    /// Returns a sentence such as `ci-7 is rebooting web003 (2 of 8, about 24m left)`.
+    pub fn describe(&self, observation: &Observation) -> String {
+        self.describe_as(self.machine(), observation)
+    }
+
+    /// Describes the work for a person who has to wait, after a sentence that names its machine.
+    pub fn describe_delay(&self, observation: &Observation) -> String {
+        let text = self.describe_as("It", observation);
+        if self.series.is_some() {
+            return text;
+        }
+        let time_left = self.usual_time(observation).saturating_sub(self.passed(observation));
+        let time = format_duration(round_estimate(time_left.max(Duration::from_secs(60))));
+        format!("{text}, which usually takes about {time} more")
+    }
+
+    fn describe_as(&self, subject: &str, observation: &Observation) -> String {
+        let mut names = short_list(&self.droplets, |it| it.droplet.name.clone());
+        if names.is_empty() {
+            "this cluster".clone_into(&mut names);
+        }
+
+        let text = format!("{subject} {}", self.predicate(&names));
+        if let Some(series) = self.series {
+            return format!("{text} ({})", series.describe());
+        }
+        match observation.release.as_ref().filter(|_| self.is_release_step(observation)) {
+            Some(it) if it.state == ReleaseState::Rejected => format!("{text} for a rollback"),
+            Some(_) => format!("{text} for a release"),
+            None => text,
+        }
+    }
+
+    pub fn is_release_step(&self, observation: &Observation) -> bool {
+        observation.releasing.is_some()
+            && matches!(self.kind, WorkKind::Add | WorkKind::Remove)
+            && self.droplets.iter().any(|member| observation.is_moved_by_release(member))
+    }
+
+    fn passed(&self, observation: &Observation) -> Duration {
+        // An addition can get further clones while it runs.
+        let newest_clone = self.droplets.last().filter(|_| self.kind == WorkKind::Add);
+        elapsed(newest_clone.map_or(self.started_at, |it| it.droplet.created_at), observation.at)
+    }
+
+    fn usual_time(&self, observation: &Observation) -> Duration {
+        match self.kind {
+            WorkKind::Add => {
+                let creation_time = observation.creation_time.unwrap_or(CREATION_TIME);
+                creation_time + observation.preparation_time() + JOINING_TIME
+            }
+            WorkKind::Remove => REMOVAL_TIME,
+            WorkKind::Task(Task::Detach) => Duration::ZERO,
+            WorkKind::Task(_) | WorkKind::AfterTask(_) | WorkKind::Replace | WorkKind::Unknown => {
+                RETURN_TIME
+            }
+        }
+    }
+}
+
+impl Observation {
+    /// Returns all work that is going on: first that under the lock, and then what only waits.
+    pub(crate) fn current_work(&self) -> Vec<CurrentWork<'_>> {
+        let mut all = Vec::from_iter(self.lock().map(|lock| self.work_under(lock)));
+        for (member, reservation) in self.live_reservations() {
+            if let Some(work) = self.waiting_work(member, &reservation)
+                && all.iter().all(|known| known.nonce != work.nonce)
+            {
+                all.push(work);
+            }
+        }
+        all
+    }
+
+    fn work_under(&self, lock: &Lock) -> CurrentWork<'_> {
+        if let Some(record) = self.work_records.iter().rfind(|it| it.nonce == lock.nonce) {
+            return self.recorded_work(record, WorkKind::Task(record.task));
+        }
+
+        let (kind, droplets) = self.marked_work(lock);
+        let tags =
+            droplets.iter().filter_map(|it| it.droplet.pending().or_else(|| it.droplet.draining()));
+        let started_at = tags.map(|tag| tag.at).min().unwrap_or(lock.at);
+        let host = lock.host.clone();
+        CurrentWork { kind, droplets, host, nonce: lock.nonce.clone(), started_at, series: None }
+    }
+
+    /// Returns what an operation without a record does, according to the tags of its droplets.
+    fn marked_work(&self, lock: &Lock) -> (WorkKind, Vec<&Member>) {
+        let unfinished = |is_wanted: &dyn Fn(&Member) -> bool| -> Vec<&Member> {
+            self.members.iter().filter(|it| is_wanted(it) && !self.is_set_aside(it)).collect()
+        };
+
+        // An addition that deletes its own clone again is still an addition.
+        let added = unfinished(&|it| match it.stage() {
+            Stage::Creating | Stage::Joining => !it.droplet.has_handover_tag(),
+            Stage::Abandoned => {
+                it.droplet.pending().is_some_and(|tag| tag.nonce.is_of(&lock.nonce))
+            }
+            _ => false,
+        });
+        if !added.is_empty() {
+            return (WorkKind::Add, added);
+        }
+        let removed = unfinished(&|it| matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
+        if !removed.is_empty() {
+            return (WorkKind::Remove, removed);
+        }
+
+        let rolling = unfinished(&Member::is_rolling);
+        if !rolling.is_empty() {
+            // Only a recovery works on droplets that a recorded operation has left outside.
+            let is_left_over = |member: &&Member| {
+                let record = self.last_work_on(member);
+                record.is_some_and(|it| it.end.is_none_or(|end| end.result != WorkResult::Done))
+            };
+            let is_recovery = rolling.iter().all(is_left_over);
+            let kind = if is_recovery { WorkKind::Task(Task::Attach) } else { WorkKind::Unknown };
+            return (kind, rolling);
+        }
+
+        let handed_over = unfinished(&Member::is_being_added);
+        (if handed_over.is_empty() { WorkKind::Unknown } else { WorkKind::Add }, handed_over)
+    }
+
+    /// Returns the work for which a droplet has a reservation.
+    fn waiting_work<'a>(
+        &'a self,
+        member: &'a Member,
+        reservation: &Reservation,
+    ) -> Option<CurrentWork<'a>> {
+        let nonce = &reservation.nonce;
+        let is_of_series =
+            |record: &WorkRecord| record.position.as_ref().is_some_and(|it| it.series == *nonce);
+        if let Some(record) = self.work_records.iter().rfind(|record| record.nonce == *nonce) {
+            let is_running = record.end.is_none();
+            return is_running.then(|| self.recorded_work(record, WorkKind::Task(record.task)));
+        }
+        if let Some(record) = self.work_records.iter().rfind(|record| is_of_series(record)) {
+            let work = self.recorded_work(record, WorkKind::AfterTask(record.task));
+            let is_waiting = record.end?.result == WorkResult::Done && !work.droplets.is_empty();
+            return is_waiting.then(|| CurrentWork { nonce: nonce.clone(), ..work });
+        }
+
+        // Only `replace` reserves both a clone and the base droplet.
+        let is_on_base = self
+            .live_reservations()
+            .any(|(it, other)| it.role == Role::Base && other.nonce == *nonce);
+        (member.role == Role::Clone && is_on_base).then(|| CurrentWork {
+            kind: WorkKind::Replace,
+            droplets: vec![member],
+            host: named(&reservation.host),
+            nonce: nonce.clone(),
+            started_at: self.at,
+            series: None,
+        })
+    }
+
+    fn recorded_work(&self, record: &WorkRecord, kind: WorkKind) -> CurrentWork<'_> {
+        CurrentWork {
+            kind,
+            droplets: record.droplets.iter().filter_map(|id| self.member(*id)).collect(),
+            host: named(&record.host),
+            nonce: record.nonce.clone(),
+            started_at: record.at,
+            series: record.position.as_ref().map(|it| SeriesProgress::new(record, it, self.at)),
+        }
+    }
+
+    fn last_work_on(&self, member: &Member) -> Option<&WorkRecord> {
+        self.work_records.iter().rfind(|record| record.droplets.contains(&member.droplet.id))
+    }
+
+    /// Returns the status of a droplet while a task works on it, or while it returns from one.
+    pub(crate) fn work_word(&self, member: &Member) -> Option<&'static str> {
+        let record = self.last_work_on(member).filter(|_| !member.is_unfinished())?;
+        if !self.is_running(record) {
+            let is_put_back = member.is_rolling()
+                && self.lock().is_some_and(|lock| {
+                    let work = self.work_under(lock);
+                    work.kind == WorkKind::Task(Task::Attach) && work.has_droplet(member)
+                });
+            if is_put_back && !member.is_in_rotation() {
+                return Some("joining");
+            }
+            return (is_put_back || member.is_returning).then_some("checking");
+        }
+
+        let is_back = member.is_in_rotation();
+        Some(match record.task {
+            Task::Detach => "draining",
+            _ if is_back && member.fails_check() && !member.is_rolling() => return None,
+            Task::Reboot | Task::PowerCycle => "rebooting",
+            Task::PowerOn if !member.is_active() => "booting",
+            Task::Command if !is_back => "running",
+            Task::Attach if !is_back => "joining",
+            Task::Attach | Task::PowerOn | Task::Command => "checking",
+        })
+    }
+
+    /// Returns true if a droplet only fails its health check because it has just returned from
+    /// planned work. That excuse ends when its operation fails, and after `timing.health_known()`.
+    pub(crate) fn is_returning(&self, member: &Member, timing: &Timing) -> bool {
+        if member.health != Health::Unhealthy || !member.is_in_rotation() {
+            return false;
+        }
+        let Some(record) = self.last_work_on(member) else { return false };
+        let failing_since = member.failing_since.unwrap_or(record.at);
+        let is_explained = match record.end {
+            None => self.is_running(record),
+            // This process can learn of a passed check later than the operation did.
+            Some(end) => end.result == WorkResult::Done && failing_since <= end.at,
+        };
+
+        let returned_at = match record.task {
+            Task::Detach => return false,
+            Task::Attach | Task::PowerOn => record.at,
+            // No tag has the time of the return, but the first result follows it within a step.
+            Task::Reboot | Task::PowerCycle | Task::Command => {
+                record.at.max(failing_since - timing.metrics_step)
+            }
+        };
+        is_explained && elapsed(returned_at, self.at) <= timing.health_known()
+    }
+}
+
+fn named(host: &str) -> Option<String> {
+    if host.is_empty() { None } else { Some(host.to_owned()) }
+}
