@@ -86,10 +86,22 @@ fn the_requests_that_logs_knows_are_counted_without_other_lines() {
 
 #[test]
 fn a_log_in_json_is_read_line_by_line_and_so_has_no_largest_size() {
-    for fields in [r#""path":"/","status":200"#, r#""RequestPath":"/","DownstreamStatus":200"#] {
+    for fields in [
+        r#""path":"/","status":200"#,
+        r#""RequestPath":"/","DownstreamStatus":200"#,
+        r#""method":"GET","path":"/","response_code":200"#,
+    ] {
         let log = log_of(&format!(r#"{{"time":"%FT%TZ",{fields}}}"#)).repeat(12);
         let trace = read(&format!("{log}{{\"time\":\"2026-"));
         assert_eq!(trace.map(|trace| rates(&trace)), Ok(vec![12.0; 2]), "{fields}");
+    }
+}
+
+#[test]
+fn a_report_in_json_is_no_log_although_it_names_a_method_and_a_path() {
+    for count in [200, 201, 7] {
+        let row = format!(r#"{{"time":"%FT%TZ","method":"GET","uri":"/","requests":{count}}}"#);
+        assert_eq!(rates(&read(&log_of(&row)).unwrap()), [f64::from(count); 120]);
     }
 }
 

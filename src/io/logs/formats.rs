@@ -90,6 +90,12 @@ pub static STATUSES: Formats = Formats::new(&[
     ),
 ]);
 
+/// Lines that end with the size of a response, where others have its status. Each example has 503 bytes.
+pub static SIZES_AT_END: Formats = Formats::new(&[(
+    r#"\] \S+ TLSv[\d.]+ \S+ ".*" (?:\d+|-)\s*$"#,
+    r#"[05/Dec/2026:04:12:45 +0000] ::1 TLSv1.3 TLS_AES_256_GCM_SHA384 "GET /?q=error HTTP/1.1" 503"#,
+)]);
+
 /// The methods and targets of requests. Each example has `PUT /cart`.
 pub static TARGETS: Formats = Formats::new(&[
     (r#"\b{method} +\\?"?(?<target>/[^\s"\\]*)"#, r#"| PUT      "/cart""#),

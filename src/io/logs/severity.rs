@@ -6,7 +6,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, TRACE_LINES, without_colors};
-use super::request::read_stock_line;
+use super::request::{ends_with_size, read_stock_line, status_of_record};
 
 /// How serious a line is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -146,10 +146,16 @@ impl Severity {
     }
 
     fn of_plain_text(text: &str) -> Self {
+        if ends_with_size(text) {
+            return Self::Info;
+        }
         let stated = Self::stated_in(text);
-        let status = STATUSES.first(text);
+        let status = match STATUSES.first(text) {
+            Some((start, code)) => Some((start, code.starts_with('5'))),
+            None => status_of_record(text).map(|code| (0, code >= 500)),
+        };
 
-        let is_server_error = status.is_some_and(|(_, code)| code.starts_with('5'));
+        let is_server_error = status.is_some_and(|(_, has_failed)| has_failed);
         if is_server_error && matches!(stated, None | Some(Self::Info)) {
             return Self::Error;
         }

@@ -1,6 +1,7 @@
 //! From the output of the script to the sentences of the summary.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use fastrand::Rng;
 use jiff::Timestamp;
@@ -244,5 +245,79 @@ fn an_exception_of_rails_is_the_only_row_of_its_entry() {
         let errors = summarise(&LogSource::Files(Vec::new()), [output]).errors;
         let patterns: Vec<_> = errors.iter().map(|error| &error.pattern).collect();
         assert!(matches!(patterns[..], [only] if only.contains("NoMethodError")), "{patterns:?}");
+    }
+}
+
+/// Summarises four requests a second, of which every `nth` fails. Each is logged in each of these files, in a
+/// format in which `@` is the time, `%r` the request, `%s` the status and `%b` the size.
+fn summarise_formats(formats: &[(&str, &str)], nth: u32, sizes: Range<u32>) -> Summary {
+    let mut rng = Rng::with_seed(1);
+    let mut output = String::new();
+    for number in 1..=200_u32 {
+        let at = Timestamp::from_second((number / 4).into()).unwrap();
+        let request = rng.choice(["GET / HTTP/1.1", "GET /cart HTTP/1.1"]).unwrap();
+        let size = rng.u32(sizes.clone()).to_string();
+        for (file, format) in formats {
+            let line = format
+                .replace('@', &at.strftime("%d/%b/%Y:%T +0000").to_string())
+                .replace("%r", request)
+                .replace("%s", if number.is_multiple_of(nth) { "502" } else { "200" })
+                .replace("%b", &size);
+            writeln!(output, "==> /var/log/httpd/{file} <==\n{line}").unwrap();
+        }
+    }
+    summarise(&LogSource::Files(Vec::new()), [output])
+}
+
+const COMMON_FORMAT: &str = r#"192.0.2.1 - - [@] "%r" %s %b"#;
+const TLS_FORMAT: &str = r#"[@] 192.0.2.1 TLSv1.3 TLS_AES_256_GCM_SHA384 "%r" %b"#;
+
+/// Formats without a status, each with sizes that can pass for one.
+const SIZES_AT_THE_END: [(&str, Range<u32>); 3] =
+    [(TLS_FORMAT, 500..600), (TLS_FORMAT, 500..2000), (r#"[@] 192.0.2.1 "%r" %b"#, 500..2000)];
+
+#[test]
+fn a_size_is_no_status() {
+    for (format, sizes) in SIZES_AT_THE_END {
+        let total = summarise_formats(&[("ssl_request_log", format)], 2, sizes).total;
+        assert_eq!((total.requests, total.share(total.failed)), (200, None), "{format}");
+    }
+
+    let with_status = TLS_FORMAT.replace("%b", "%s %b");
+    assert_eq!(summarise_formats(&[("ssl_log", &with_status)], 2, 100..900).total.failed, 100);
+}
+
+#[test]
+fn a_log_without_statuses_gives_way_to_its_copy_with_them() {
+    for (format, sizes) in SIZES_AT_THE_END {
+        for nth in [2, 1000] {
+            let mut logs = [("ssl_request_log", format), ("ssl_access_log", COMMON_FORMAT)];
+            for _ in 0..2 {
+                logs.reverse();
+                let total = summarise_formats(&logs, nth, sizes.clone()).total;
+                let counts = (total.requests, total.with_status, total.failed);
+                assert_eq!(counts, (200, 200, 200 / nth as usize), "{logs:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_container_that_logs_each_request_in_two_formats_counts_it_once() {
+    let total =
+        summarise_formats(&[("out", COMMON_FORMAT), ("out", TLS_FORMAT)], 2, 500..600).total;
+    assert_eq!((total.requests, total.with_status, total.failed), (200, 200, 100));
+}
+
+#[test]
+fn a_log_in_json_has_its_failures_or_says_that_they_are_unknown() {
+    for (fields, sentence) in [
+        (r#""response_code":%s,"bytes_sent":%b"#, "200 requests, 2 failed"),
+        (r#""bytes_sent":%b"#, "200 requests. The log has no statuses, so failures are unknown"),
+        (r#""out":%b"#, "200 requests. The log has no statuses, so failures are unknown"),
+    ] {
+        let format = format!(r#"{{"method":"GET","path":"/cart",{fields},"start_time":"@"}}"#);
+        let summary = summarise_formats(&[("envoy_log", &format)], 100, 500..560);
+        assert_eq!(summary.total.sentence().to_string(), sentence);
     }
 }

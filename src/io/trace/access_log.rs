@@ -67,6 +67,9 @@ impl<'a> AccessLog<'a> {
             let is_of_server = read_request(line).is_some_and(|it| it.has_server_format);
             return is_of_server || find_time_after('[', line).is_some();
         }
+        if read_request(line).is_some_and(|it| it.may_be_report) {
+            return false;
+        }
         let has_uri = line.contains("\"uri\"") || line.contains("\"request_uri\"");
         line.contains("\"request\"") || (has_uri && find_time_after('"', line).is_some())
     }

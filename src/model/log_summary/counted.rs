@@ -1,6 +1,7 @@
 //! Chooses the requests that count. A request can be in several logs, and health checks are no
 //! visitors.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::copies::remove_copies;
@@ -8,8 +9,12 @@ use super::names::{NameId, Names};
 use super::paths::{Detail, PathRows};
 use super::silence::find_silences;
 use super::tally::{Field, Record, Tally};
-use super::{Counts, Layer, LayerCounts, Period, RequestFacts, fold};
+use super::{Counts, Layer, LayerCounts, Outcome, Period, RequestFacts, fold};
 use crate::model::cluster::DropletId;
+
+/// The share of a log's requests that must have a status for any of them to be believed. It is below
+/// half because a container can write each request in two formats.
+const MIN_SHARE_WITH_STATUS: f64 = 0.4;
 
 /// What one droplet has logged in the period.
 #[derive(Clone)]
@@ -17,15 +22,15 @@ pub(super) struct DropletLog<'a> {
     pub id: DropletId,
     pub name: &'a str,
     records: &'a [Record],
-    /// The records of the requests that count.
-    requests: Vec<&'a Record>,
+    /// The requests that count, with their records.
+    requests: Vec<(&'a Record, RequestFacts)>,
     /// The times in which the droplet has logged no request, although the others predict some.
     pub silences: Vec<Range<i64>>,
 }
 
 impl DropletLog<'_> {
     pub fn requests(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
-        self.requests.iter().filter_map(|record| Some((*record, record.request?)))
+        self.requests.iter().map(|(record, request)| (*record, *request))
     }
 
     pub fn errors(&self) -> impl Iterator<Item = &Record> {
@@ -40,8 +45,8 @@ impl DropletLog<'_> {
         self.silences.iter().any(|silence| silence.contains(&second))
     }
 
-    pub fn retain_requests(&mut self, counts: impl Fn(&Record) -> bool) {
-        self.requests.retain(|record| counts(record));
+    pub fn retain_requests(&mut self, counts: impl Fn(&Record, RequestFacts) -> bool) {
+        self.requests.retain(|(record, request)| counts(record, *request));
     }
 }
 
@@ -57,6 +62,7 @@ pub(super) struct Counted<'a> {
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
         let mut droplets = choose_requests(tally);
+        forget_rare_statuses(&mut droplets);
         remove_copies(&mut droplets);
         let silences = find_silences(&droplets, period);
         for (droplet, silences) in droplets.iter_mut().zip(silences) {
@@ -76,7 +82,7 @@ impl<'a> Counted<'a> {
     pub fn of_logs(&self, is_kept: impl Fn(NameId) -> bool) -> Self {
         let mut narrowed = self.clone();
         for droplet in &mut narrowed.droplets {
-            droplet.retain_requests(|record| is_kept(record.name(Field::Log)));
+            droplet.retain_requests(|record, _| is_kept(record.name(Field::Log)));
         }
         narrowed
     }
@@ -116,7 +122,7 @@ impl<'a> Counted<'a> {
 }
 
 fn fold_paths(tally: &Tally, droplets: &[DropletLog], detail: Detail) -> PathRows {
-    let records = droplets.iter().flat_map(|droplet| droplet.requests.iter().copied());
+    let records = droplets.iter().flat_map(|droplet| &droplet.requests).map(|(record, _)| *record);
     PathRows::new(tally.names(Field::Path), records, detail)
 }
 
@@ -135,15 +141,31 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
                 request.may_be_check && !hides_agents[usize::from(record.name(Field::Log))];
             if !is_check && (has_application_log || request.layer != Layer::Application) {
                 layers.add(request.layer);
-                requests.push(record);
+                requests.push((record, request));
             }
         }
 
         let layer = layers.choose();
-        requests.retain(|record| record.request.map(|request| request.layer) == layer);
+        requests.retain(|(_, request)| Some(request.layer) == layer);
         droplets.push(DropletLog { id, name, records, requests, silences: Vec::new() });
     }
     droplets
+}
+
+/// Forgets the outcomes in logs of which few lines have a status. Such a number is a size, or the log
+/// only has the status of failures.
+fn forget_rare_statuses(droplets: &mut [DropletLog]) {
+    let mut by_log = BTreeMap::<NameId, Counts>::new();
+    for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
+        by_log.entry(record.name(Field::Log)).or_default().count(request.outcome);
+    }
+    by_log.retain(|_, log| (log.with_status as f64) < MIN_SHARE_WITH_STATUS * log.requests as f64);
+
+    for (record, request) in droplets.iter_mut().flat_map(|droplet| &mut droplet.requests) {
+        if by_log.contains_key(&record.name(Field::Log)) {
+            request.outcome = Outcome::Unknown;
+        }
+    }
 }
 
 /// Returns false if the application only names requests in error messages. Those may be its own

@@ -1,12 +1,14 @@
 //! Turns a line of an access log into a request, for the summary of the logs and for `backtest`.
 //!
 //! Web servers write millions of lines, so `server` and `record` read their text and their JSON
-//! without patterns. All other lines are tried with the tables in `formats`.
+//! without patterns. `unnamed` finds a status in JSON that `record` has no name for. All other lines
+//! are tried with the tables in `formats`.
 
 mod record;
 mod server;
 #[cfg(test)]
 mod tests;
+mod unnamed;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -17,7 +19,9 @@ use server::Stamp;
 pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;
 
-use super::formats::{DURATIONS, LEVEL_NAMES, LEVELS, STATUSES, TARGETS, without_colors};
+use super::formats::{
+    DURATIONS, LEVEL_NAMES, LEVELS, SIZES_AT_END, STATUSES, TARGETS, without_colors,
+};
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
 
@@ -50,6 +54,8 @@ pub(crate) struct Request<'a> {
     pub has_server_format: bool,
     /// Whether the line looks like a custom nginx format. An application's line can look the same.
     pub has_custom_format: bool,
+    /// Whether the line is a record without a known name for the status, as the row of a report is.
+    pub may_be_report: bool,
     stamp: Option<Stamp>,
 }
 
@@ -178,10 +184,20 @@ fn is_level(field: &str) -> bool {
 fn find_status(text: &str) -> Option<u16> {
     // Most messages have no number of three digits, which is much quicker to see.
     let mut numbers = text.as_bytes().split(|byte| !byte.is_ascii_digit());
-    if !numbers.any(|digits| digits.len() == 3) {
+    if !numbers.any(|digits| digits.len() == 3) || ends_with_size(text) {
         return None;
     }
     STATUSES.first(text)?.1.parse().ok()
+}
+
+/// Recognises a line of Apache's `ssl_request_log`, which has no status.
+pub(super) fn ends_with_size(line: &str) -> bool {
+    line.contains(" TLSv") && SIZES_AT_END.find(line).next().is_some()
+}
+
+/// Returns the status of a request in JSON, whatever its field is called.
+pub(super) fn status_of_record(line: &str) -> Option<u16> {
+    record::read(record::find(line)?)?.status
 }
 
 /// Returns the method and the target that a text names.
@@ -249,6 +265,7 @@ impl Request<'_> {
             forwarded_for: own(self.forwarded_for),
             has_server_format: self.has_server_format,
             has_custom_format: self.has_custom_format,
+            may_be_report: self.may_be_report,
             stamp: self.stamp,
         }
     }

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::server::{Stamp, parse_exact_time};
-use super::{Request, parse_duration_ms, split_request_line};
+use super::{Request, parse_duration_ms, split_request_line, unnamed};
 use crate::io::logs::time::parse_unix;
 
 /// What a field of a record means.
@@ -92,6 +92,9 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
     // A long line is cut off, and the fields before the cut still count.
     let _ = reader.deserialize(&mut serde_json::Deserializer::from_str(json));
 
+    if request.status.is_none() && request.method.is_some() && request.target.is_some() {
+        return unnamed::add_status(request, json);
+    }
     match request.status? {
         100..600 => Some(request),
         0 if request.target.is_some() => Some(request),

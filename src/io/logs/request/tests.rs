@@ -21,6 +21,10 @@ fn each_format_reads_its_example() {
     for line in STATUSES.examples() {
         assert_eq!(read_request(line).unwrap().status, Some(503), "{line}");
     }
+    for line in SIZES_AT_END.examples() {
+        assert_eq!(read_request(line).unwrap().status, None, "{line}");
+        assert_eq!(Severity::of_text(line), Severity::Info, "{line}");
+    }
     for line in TARGETS.examples() {
         assert_eq!(find_target(line), Some(("PUT", "/cart")), "{line}");
     }
@@ -82,6 +86,53 @@ fn the_fields_of_json_are_read() {
         (r#"{"log":"@ \"GET /a HTTP/1.1\" 502 9\n"}"#, "GET /a 502 192.0.2.7"),
     ] {
         assert_eq!(fields(line).as_deref(), Some(expected), "{line}");
+    }
+}
+
+#[test]
+fn the_size_in_apaches_log_of_tls_requests_is_no_error() {
+    for cipher in ["TLSv1.3 TLS_AES_256_GCM_SHA384", "TLSv1 ECDHE-RSA-AES128-SHA"] {
+        let line = format!(r#"[05/Jan/2027:10:00:00 +0000] ::1 {cipher} "GET /a HTTP/1.1" 512"#);
+        assert_eq!(fields(&line).as_deref(), Some("GET /a"));
+        assert_eq!(Severity::of_text(&line), Severity::Info);
+    }
+}
+
+/// Returns the status of a record with a method, a path and these fields, and whether it is an error.
+fn status_among(fields: &str) -> (Option<u16>, bool) {
+    let line = format!(r#"{{"method":"GET","path":"/a",{fields}}}"#);
+    let status = read_request(&line).and_then(|request| request.status);
+    (status, Severity::of_text(&line) == Severity::Error)
+}
+
+#[test]
+fn the_status_in_json_can_have_any_name() {
+    for fields in [
+        r#""response_code":503"#,
+        r#""bytes_sent":200,"duration":404,"response_code":503,"upstream_service_time":"200""#,
+        r#""upstream_status":200,"httpCode":"503""#,
+        r#""error_code":0,"zip_code":200,"EdgeResponseStatus":503"#,
+        r#""response":503,"user_id":200"#,
+        r#""result":{"code":503},"headers":{"x-status-code":"200"}"#,
+        r#""rc":503,"size":200,"items":123"#,
+        r#""msg":"served","code":503"#,
+    ] {
+        assert_eq!(status_among(fields), (Some(503), true), "{fields}");
+    }
+    assert_eq!(status_among(r#""response_code":0"#), (Some(0), false));
+    assert_eq!(status_among(r#""rc":499"#), (Some(499), false));
+}
+
+#[test]
+fn other_numbers_in_json_are_no_status() {
+    for fields in [
+        r#""response_bytes":503"#,
+        r#""responseTimeMs":500,"limit":500"#,
+        r#""exit_code":0"#,
+        r#""a":503,"b":200"#,
+        r#""msg":"loaded","items":500"#,
+    ] {
+        assert_eq!(status_among(fields), (None, false), "{fields}");
     }
 }
 

@@ -1,0 +1,100 @@
+//! Finds the status of a request in JSON by its value, because people name that field in many ways.
+//! The names only decide between several numbers that could be a status.
+
+use reqwest::StatusCode;
+use serde_json::{Map, Value};
+
+use super::{Request, find_status};
+
+const MESSAGE_KEYS: [&str; 5] = ["msg", "message", "event", "@m", "@mt"];
+
+/// The more of these a name contains, the more likely its field is the status.
+const STATUS_WORDS: [&str; 4] = ["status", "code", "resp", "http"];
+
+/// Parts of names whose numbers are amounts, which can equal a status by chance.
+const AMOUNT_WORDS: [&str; 10] =
+    ["byte", "size", "len", "time", "dur", "laten", "elapsed", "took", "count", "limit"];
+const OTHER_ENDINGS: [&str; 3] = ["id", "ms", "port"];
+
+/// A number that could be the status.
+struct Candidate {
+    status: u16,
+    /// How many of `STATUS_WORDS` its name contains.
+    hints: usize,
+}
+
+/// Completes a record that has a method and a target. Returns `None` for a message without a status,
+/// which only mentions its request.
+pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Request<'a>> {
+    request.status = find_status(json);
+    if request.status.is_some() {
+        return Some(request);
+    }
+
+    let fields: Map<String, Value> = serde_json::from_str(json).ok()?;
+    let is_message = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
+    let mut candidates = Vec::new();
+    collect_candidates(&fields, &mut candidates);
+    if is_message {
+        // A message can have any number, such as that of the items that were loaded.
+        candidates.retain(|candidate| candidate.hints > 0);
+    }
+
+    request.status = choose(&candidates);
+    request.may_be_report = true;
+    (request.status.is_some() || !is_message).then_some(request)
+}
+
+fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
+    for (name, value) in fields {
+        let number = match value {
+            Value::Number(number) => number.as_u64().and_then(|it| it.try_into().ok()),
+            Value::String(text) => text.parse().ok(),
+            Value::Object(inner) if !is_from_visitor(name) => {
+                collect_candidates(inner, candidates);
+                None
+            }
+            _ => None,
+        };
+        candidates.extend(number.and_then(|number| Candidate::of(name, number)));
+    }
+}
+
+/// Recognises an object in which visitors can put any name and any number.
+fn is_from_visitor(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    ["header", "query", "param", "body"].iter().any(|word| name.contains(word))
+}
+
+/// Returns the status with the best name, unless another one has an equally good name.
+fn choose(candidates: &[Candidate]) -> Option<u16> {
+    let best = candidates.iter().max_by_key(|candidate| candidate.hints)?;
+    let has_rival = candidates.iter().any(|it| it.hints == best.hints && it.status != best.status);
+    (!has_rival).then_some(best.status)
+}
+
+impl Candidate {
+    fn of(name: &str, status: u16) -> Option<Self> {
+        let name = name.to_ascii_lowercase();
+        if AMOUNT_WORDS.iter().any(|word| name.contains(word))
+            || OTHER_ENDINGS.iter().any(|ending| name.ends_with(ending))
+        {
+            return None;
+        }
+
+        let hints = STATUS_WORDS.iter().filter(|word| name.contains(**word)).count();
+        let is_plausible = match status {
+            // Envoy logs 0 for a request without a response, but an `exit_code` of 0 means success.
+            0 => hints >= 2,
+            // Only nginx uses this one, for a client that has given up.
+            499 => true,
+            100..600 => hints > 0 || is_standard(status),
+            _ => false,
+        };
+        is_plausible.then_some(Self { status, hints })
+    }
+}
+
+fn is_standard(status: u16) -> bool {
+    StatusCode::from_u16(status).is_ok_and(|code| code.canonical_reason().is_some())
+}
