@@ -46,16 +46,23 @@ fn auto_scales_up_under_load() {
 
 #[test]
 fn auto_gives_no_advice_on_the_operation_that_it_has_finished() {
-    for tag in sample(2, [OperationTag::pending, OperationTag::draining]) {
+    let [pending, draining] = [OperationTag::pending, OperationTag::draining];
+    let cases = [
+        (pending, "json", "\"recovery\""),
+        (pending, "text", "done: "),
+        (draining, "json", "\"recovery\""),
+        (draining, "text", "done: "),
+    ];
+    for (tag, format, result) in sample(2, cases) {
         let (cloud, home) = (Api::new(2, 0.25), tempfile::tempdir().unwrap());
         let at = Timestamp::now() - SignedDuration::from_mins(1);
         cloud.tag("web002", &tag(&OperationTag { at, nonce: Nonce::new(1) }));
 
         let config = quick_config(home.path(), AMPLE_TIME);
-        let arguments = ["--config", &config, "auto", "-o", "text"];
+        let arguments = ["--config", &config, "auto", "-o", format];
         let output = program(home.path(), &cloud.url, &arguments).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(text.contains("done: ") && !text.contains("doctor --fix"), "{text}");
+        assert!(text.contains(result) && !text.contains("doctor --fix"), "{text}");
     }
 }
 

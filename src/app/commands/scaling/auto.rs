@@ -11,7 +11,6 @@ use crate::app::program::auto::AutoResult;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::{self, DropletHistory, StatusValues};
-use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::control::worker::{Autoscaling, Controller, Evaluation};
 use crate::model::cluster::advise;
@@ -64,13 +63,9 @@ impl AutoRun {
         };
         let exit = operator.exit_code(&operation);
 
-        // Scripts get the status on which the decision was based. A person would be advised to finish
-        // what is finished by now.
+        // The status from before a recovery would advise finishing what is finished by now.
         let has_recovered = operation.kind.is_recovery() && exit == Exit::Done;
-        if has_recovered
-            && console.format == OutputFormat::Text
-            && let Some(current) = evaluate_again(&mut operator).await
-        {
+        if has_recovered && let Some(current) = evaluate_again(&mut operator).await {
             evaluation = current;
             history = operator.controller.history().0.droplets().clone();
         }
