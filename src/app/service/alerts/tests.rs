@@ -504,6 +504,38 @@ fn waves_start_an_alarm_from_sixty_errors() {
     assert_eq!(sent_for_errors(20.0, &waves(15.0)), [(24, "server_errors"), (30, "recovered")]);
 }
 
+/// Returns true if a site with six responses in each sample sends an alarm after these errors.
+fn is_quiet_site_reported(errors: &[f64]) -> bool {
+    let at = |age: u32| now() - Duration::from_secs(120) * age;
+    let newest_first = (0..).zip(errors.iter().rev());
+    let mut responses: Vec<Responses> = newest_first
+        .map(|(age, errors)| Responses {
+            at: at(age),
+            all: 6.0,
+            server_errors: *errors,
+            ..Responses::default()
+        })
+        .collect();
+    responses.reverse();
+
+    let mut state = cluster(Fixture::new(3));
+    observation_mut(&mut state).responses = Some(responses);
+    let sent = Alerts::default().update(&assessed(&state), now());
+    sent.iter().any(|it| it.event == AlertEvent::ServerErrors)
+}
+
+#[test]
+fn faint_waves_start_an_alarm_once_they_are_a_tenth_of_six_hours() {
+    let calm = |hours: usize| vec![0.0; hours * 30];
+    let waves = |hours: usize| [0.0, 0.0, 0.0, 2.0, 3.0].repeat(hours * 6);
+    assert!(is_quiet_site_reported(&[calm(8), waves(4)].concat()));
+
+    assert!(!is_quiet_site_reported(&[calm(8), waves(3)].concat()));
+    assert!(!is_quiet_site_reported(&waves(4)), "the day before this night is unknown");
+    let outage = vec![6.0; 30];
+    assert!(!is_quiet_site_reported(&[calm(8), outage, calm(2), waves(1)].concat()));
+}
+
 #[test]
 fn faint_waves_after_an_outage_are_no_relapse() {
     let errors = [vec![8.0; 3], vec![0.0; 5], [4.0, 0.0, 0.0].repeat(7)].concat();

@@ -22,6 +22,10 @@ const WAVE_STEPS: u32 = 15;
 /// The fewest errors in the high samples of waves that start an alarm. On a quiet night, a scanner or
 /// a monitor gets up to half as many.
 const WAVE_ERRORS: f64 = 60.0;
+/// A quiet site may take this many steps, which are six hours, to collect the errors of waves. They must
+/// then be this share of all responses, which the traffic of a day prevents for a night's scanner.
+const LONG_WAVE_STEPS: u32 = 180;
+const LONG_WAVE_SHARE: f64 = 0.1;
 
 /// Errors are much worse if they are this many times as high as a known level, or this many points higher.
 const WORSE_FACTOR: f64 = 3.0;
@@ -116,7 +120,12 @@ impl RecurringErrors {
         let are_waves = are_enough(&crests, WAVE_SAMPLES) && is_high(&Responses::sum(half_hour)?);
         let recent = high_among(after(newest.at - timing.metrics_step * RECURRENCE_STEPS));
 
-        let (pattern, high) = if are_waves && count_errors(&crests) >= WAVE_ERRORS {
+        let hours_ago = newest.at - timing.metrics_step * LONG_WAVE_STEPS;
+        let are_hours_known = samples.first()?.at <= hours_ago;
+        let have_enough_errors = count_errors(&crests) >= WAVE_ERRORS
+            || (are_hours_known && have_waves_added_up(after(hours_ago), recovered_at, is_high));
+
+        let (pattern, high) = if are_waves && have_enough_errors {
             (Recurrence::Waves, crests)
         } else if are_enough(&recent, LASTING_SAMPLES) {
             (Recurrence::Frequent, recent)
@@ -129,6 +138,22 @@ impl RecurringErrors {
         let percent = Responses::sum(last(&high, LASTING_SAMPLES))?.error_share() * 100.0;
         Some(Self { percent, age: elapsed(high.first()?.at, newest.at), pattern })
     }
+}
+
+/// Returns true if the waves in these samples have many errors together, and a high share of them.
+fn have_waves_added_up(
+    samples: &[Responses],
+    recovered_at: Option<Timestamp>,
+    is_high: impl Fn(&Responses) -> bool,
+) -> bool {
+    let since_recovery = &samples[samples.partition_point(|step| Some(step.at) <= recovered_at)..];
+    let runs = since_recovery.chunk_by(|left, right| is_high(left) == is_high(right));
+    // An outage had an alarm of its own, and must not turn a scanner's errors into waves hours later.
+    let waves = runs.filter(|run| is_high(&run[0]) && !are_enough(run, LASTING_SAMPLES));
+
+    let errors: f64 = waves.map(count_errors).sum();
+    let responses: f64 = samples.iter().map(|step| step.all).sum();
+    errors >= WAVE_ERRORS && errors >= responses * LONG_WAVE_SHARE
 }
 
 /// Returns true if there are at least this many samples, with more than a few errors together.
