@@ -231,13 +231,16 @@ fn servers_are_added_up_even_if_they_resemble_a_calendar() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_column_that_was_left_out_counts_once_it_has_traffic() {
-    let row = |minute: i64| {
-        let at = Timestamp::from_second(1_767_225_600 + minute * 120).unwrap();
-        let standby = if minute < 23_000 { minute % 2 } else { 240 };
-        format!("{},120,{standby},{}\n", at.as_second(), at.strftime("%-m"))
-    };
-    let text = format!("time,main,standby,month\n{}", (0..23_001).map(row).collect::<String>());
-    assert_eq!(rates(&read(&text).unwrap())[22_999..], [1.0, 3.0]);
+    for format in ["%s", "%FT%T+02:00", "%m/%d/%Y %R"] {
+        let row = |minute: i64| {
+            let at = Timestamp::from_second(1_767_225_600 + minute * 120).unwrap();
+            let standby = if minute < 23_000 { minute % 2 } else { 240 };
+            format!("{},120,{standby},{}\n", at.strftime(format), at.strftime("%-m,%-H"))
+        };
+        let rows: String = (0..23_001).map(row).collect();
+        let trace = read(&format!("time,main,standby,month,hour\n{rows}")).unwrap();
+        assert_eq!(rates(&trace)[22_999..], [1.0, 3.0], "{format}");
+    }
 }
 
 proptest! {

@@ -39,10 +39,10 @@ pub struct CalendarColumn {
 }
 
 impl CalendarColumn {
-    /// Takes another row into account. Returns false if the column counts something after all.
-    pub fn fits(&mut self, row: &TraceRow, time: &[usize]) -> bool {
+    /// Takes another row into account, with the times that it can mean. Returns false if the column
+    /// counts something after all.
+    pub fn fits(&mut self, row: &TraceRow, times: &[DateTime]) -> bool {
         let cell = row.cell(self.column);
-        let times = written_times(&row.time_cell(time));
         // A row without a time is a note, or the sum below the table.
         if is_missing(cell) || times.is_empty() {
             return true;
@@ -62,10 +62,14 @@ impl TraceTable<'_> {
         columns: &mut Vec<usize>,
         time: &[usize],
     ) -> Vec<CalendarColumn> {
+        // Parsing a time takes longer than the rest of its row, so all columns share the result.
+        let times: Vec<Vec<DateTime>> =
+            self.rows.iter().map(|row| written_times(&row.time_cell(time))).collect();
+
         let mut calendar = Vec::new();
         let mut servers = Vec::new();
         for &column in &*columns {
-            match self.as_calendar(column, time) {
+            match self.as_calendar(column, &times) {
                 Some(found) => calendar.push(found),
                 None => servers.push(self.title(column)),
             }
@@ -81,12 +85,12 @@ impl TraceTable<'_> {
         calendar
     }
 
-    fn as_calendar(&self, column: usize, time: &[usize]) -> Option<CalendarColumn> {
+    fn as_calendar(&self, column: usize, times: &[Vec<DateTime>]) -> Option<CalendarColumn> {
         let mut found = CalendarColumn { column, may_be_flag: true, parts: PARTS.to_vec() };
-        let mut dated =
-            self.rows.iter().filter(|row| !written_times(&row.time_cell(time)).is_empty());
+        let rows = || self.rows.iter().zip(times);
+        let mut dated = rows().filter(|(_, times)| !times.is_empty()).map(|(row, _)| row);
         let first = dated.find(|row| !is_missing(row.cell(column)))?.cell(column);
-        if !self.rows.iter().all(|row| found.fits(row, time)) {
+        if !rows().all(|(row, times)| found.fits(row, times)) {
             return None;
         }
 

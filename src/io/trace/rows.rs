@@ -73,15 +73,17 @@ pub fn read(
     // The rows that revealed the format come first, then the rest of the file.
     let mut points = Vec::new();
     for row in table.rows {
-        let point = format.read(row)?;
+        let at_ms = format.read_time(row);
+        let point = format.read(row, at_ms)?;
         points.extend(point);
     }
     drop(head);
 
     for row in rest {
         let row = row?;
-        format.check_calendar(&row);
-        let point = format.read(&row)?;
+        let at_ms = format.read_time(&row);
+        format.check_calendar(&row, at_ms);
+        let point = format.read(&row, at_ms)?;
         points.extend(point);
         if points.len() > MAX_ROWS {
             return Err(TraceError::new("there are more than 5 million rows"));
@@ -220,17 +222,23 @@ impl RowFormat {
         Ok(Self { columns, clock, mark, unit, deferred_error: None, incomplete_rows: Vec::new() })
     }
 
+    fn read_time(&mut self, row: &TraceRow) -> Option<i64> {
+        self.clock.read(&row.time_cell(&self.columns.time))
+    }
+
     /// Adds a column from this row on if it was left out by mistake, such as that of a standby server.
-    fn check_calendar(&mut self, row: &TraceRow) {
-        let Columns { time, values, calendar, .. } = &mut self.columns;
-        let servers = calendar.extract_if(.., |it| !it.fits(row, time));
+    fn check_calendar(&mut self, row: &TraceRow, at_ms: Option<i64>) {
+        let Columns { values, calendar, .. } = &mut self.columns;
+        if calendar.is_empty() {
+            return;
+        }
+        let written = at_ms.and_then(|at_ms| self.clock.as_written(at_ms));
+        let servers = calendar.extract_if(.., |it| !it.fits(row, written.as_slice()));
         values.extend(servers.map(|server| server.column));
     }
 
     /// Reads a row. Returns `None` if it has no value.
-    fn read(&mut self, row: &TraceRow) -> Result<Option<Point>, TraceError> {
-        let time = row.time_cell(&self.columns.time);
-        let at_ms = self.clock.read(&time);
+    fn read(&mut self, row: &TraceRow, at_ms: Option<i64>) -> Result<Option<Point>, TraceError> {
         if let Some(at_ms) = at_ms {
             self.note_missing_numbers(row, at_ms);
         }
@@ -248,6 +256,7 @@ impl RowFormat {
         // A number without a time may be the sum below the table, so it is only an error once
         // another row follows.
         let Some(at_ms) = at_ms else {
+            let time = row.time_cell(&self.columns.time);
             let problem = format!("{} is not a time like those in the other rows", quote(&time));
             if self.deferred_error.is_none() {
                 self.deferred_error = Some(TraceError::at(row.line, problem));

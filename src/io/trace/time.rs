@@ -52,10 +52,12 @@ fn serial_time(cell: &str) -> Option<DateTime> {
 /// Returns each time that a cell can mean, in the zone in which it is written.
 pub fn written_times(cell: &str) -> Vec<DateTime> {
     let dates = [DayFirst, MonthFirst].map(|order| Some(parse_date(cell, order)?.0));
-    let unix =
-        parse_any(cell).and_then(unix_ms).and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    let numbers = [unix.map(|at| Offset::UTC.to_datetime(at)), serial_time(cell)];
+    let numbers = [parse_any(cell).and_then(unix_ms).and_then(in_utc), serial_time(cell)];
     dates.into_iter().chain(numbers).flatten().collect()
+}
+
+fn in_utc(unix_ms: i64) -> Option<DateTime> {
+    Some(Offset::UTC.to_datetime(Timestamp::from_millisecond(unix_ms).ok()?))
 }
 
 /// Converts seconds since 1970, or thousandths, millionths or billionths of them. Small numbers are
@@ -93,6 +95,8 @@ pub struct ClockFormat {
     /// Whether several rows can have the same time, because they belong to different series.
     has_series: bool,
     previous_ms: Option<i64>,
+    /// The last date that was read, in the zone in which it is written.
+    previous_date: Option<DateTime>,
     /// Whether any time did not name its zone.
     is_local: bool,
 }
@@ -113,6 +117,7 @@ impl ClockFormat {
             is_descending: false,
             has_series,
             previous_ms: None,
+            previous_date: None,
             is_local: false,
         };
 
@@ -139,12 +144,12 @@ impl ClockFormat {
     /// Converts the next time.
     pub fn read(&mut self, cell: &str) -> Option<i64> {
         let ms = match self.format {
-            TimeFormat::Date(order) => match parse_date(cell, order)? {
-                (at, Some(offset)) => offset.to_timestamp(at).ok()?.as_millisecond(),
-                (at, None) => self.local(at)?,
-            },
+            TimeFormat::Date(order) => {
+                let (at, offset) = parse_date(cell, order)?;
+                self.convert(at, offset)?
+            }
             TimeFormat::Unix => parse_any(cell).and_then(unix_ms)?,
-            TimeFormat::Serial => self.local(serial_time(cell)?)?,
+            TimeFormat::Serial => self.convert(serial_time(cell)?, None)?,
             TimeFormat::Steps(step_ms) => {
                 let steps = parse_any(cell)?;
                 round(steps * step_ms)
@@ -154,6 +159,19 @@ impl ClockFormat {
 
         self.previous_ms = Some(ms);
         (0..END_MS).contains(&ms).then_some(ms)
+    }
+
+    /// Returns the time that `read` has just returned as its cell has it, without parsing that again.
+    pub fn as_written(&self, ms: i64) -> Option<DateTime> {
+        if self.format == TimeFormat::Unix { in_utc(ms) } else { self.previous_date }
+    }
+
+    fn convert(&mut self, at: DateTime, offset: Option<Offset>) -> Option<i64> {
+        self.previous_date = Some(at);
+        match offset {
+            Some(offset) => Some(offset.to_timestamp(at).ok()?.as_millisecond()),
+            None => self.local(at),
+        }
     }
 
     /// Converts a local time. When the clocks are set back, an hour repeats, and the previous row
