@@ -7,8 +7,10 @@ use std::path::Path;
 use encoding_rs::UTF_8;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-/// How much of a file is read to find out its format.
-const HEAD_BYTES: u64 = 64 * 1024;
+/// How much of a file is read to find out its format. If that has few line ends, more is read.
+const HEAD_BYTES: usize = 64 * 1024;
+const HEAD_LINE_ENDS: usize = 20;
+const MAX_HEAD_BYTES: usize = 1024 * 1024;
 
 /// Converts a file with a byte-order mark to UTF-8. In other files, each byte that is not UTF-8
 /// becomes U+FFFD.
@@ -25,8 +27,16 @@ pub struct Text<R> {
 /// Reads the head of a decoded file. Its line ends become LF if it uses only CR.
 pub fn read_head(mut input: impl Read) -> io::Result<Text<impl Read>> {
     let mut bytes = Vec::new();
-    input.by_ref().take(HEAD_BYTES).read_to_end(&mut bytes)?;
-    let mut head = String::from_utf8_lossy(complete_lines(&bytes)).into_owned();
+    let mut line_ends = 0;
+    let mut is_whole_file = false;
+    while !is_whole_file && line_ends < HEAD_LINE_ENDS && bytes.len() < MAX_HEAD_BYTES {
+        let start = bytes.len();
+        let count = input.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut bytes)?;
+        line_ends += bytes[start..].iter().filter(|byte| matches!(byte, b'\r' | b'\n')).count();
+        is_whole_file = count < HEAD_BYTES;
+    }
+    let complete = if is_whole_file { &bytes[..] } else { without_last_line(&bytes) };
+    let mut head = String::from_utf8_lossy(complete).into_owned();
 
     let lines = head.trim_end();
     let has_only_cr = lines.contains('\r') && !lines.contains('\n');
@@ -38,13 +48,9 @@ pub fn read_head(mut input: impl Read) -> io::Result<Text<impl Read>> {
     Ok(Text { head, reader })
 }
 
-/// Leaves out the last line of a file's head if it may have been cut off.
-fn complete_lines(head: &[u8]) -> &[u8] {
-    let is_whole_file = (head.len() as u64) < HEAD_BYTES;
-    if !is_whole_file && let Some(end) = head.iter().rposition(|byte| *byte == b'\n') {
-        return &head[..end];
-    }
-    head
+/// Leaves out the last line of a file's head, which may have been cut off.
+fn without_last_line(head: &[u8]) -> &[u8] {
+    head.iter().rposition(|byte| *byte == b'\n').map_or(head, |end| &head[..end])
 }
 
 struct LineFeedReader<R> {

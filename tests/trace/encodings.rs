@@ -90,3 +90,44 @@ fn other_files_are_refused_but_a_log_may_have_a_few_control_characters() {
     let log = LOG.repeat(10);
     assert_eq!(read(&format!("\0\0\x16\x03\x01\n{log}")), Ok(read(&log).unwrap()));
 }
+
+#[test]
+fn text_beside_packed_data_is_refused() {
+    let rows = (0..40).map(|minute| format!("2026-03-02 10:{minute:02},20\n"));
+    let table = format!("time,rps\n{}", rows.collect::<String>());
+    let zip = [b"PK\x03\x04\x0a\0\0\0\0\0\x07\0\0\0web.csv", table.as_bytes(), b"PK\x01\x02"];
+    let mut files = vec![zip.concat()];
+
+    let gzip = &b"\x1f\x8b\x08\0\0\0\0\0\0\x03\x4b\x04\0"[..];
+    // The longer texts go beyond the part of a file that reveals its format.
+    let note = format!("{}\n", "x".repeat(70_000));
+    for packed in [gzip, b"\x28\xb5\x2f\xfd\x04X", b"\xfd7zXZ\0\0\x04", b"BZh91AY&SY\x8c"] {
+        for text in [LOG.repeat(30), LOG.repeat(30) + &note, table.clone() + &note] {
+            files.push([text.as_bytes(), packed].concat());
+        }
+    }
+    files.push([LOG.repeat(30).trim_end().as_bytes(), gzip].concat());
+
+    for (index, file) in files.iter().enumerate() {
+        let error = read_bytes(file).err().unwrap_or_default();
+        assert!(error.contains("unpack a compressed file"), "{index}: {error}");
+    }
+}
+
+#[test]
+fn long_lines_do_not_hide_the_separators() {
+    let note = "x".repeat(70_000);
+    for (titles, line_end) in [("note", "\n"), (&note, "\n"), ("note", "\r"), (&note, "\r")] {
+        let rows = format!("2026-03-02 10:00;20;{note}\n2026-03-02 10:01;30;{note}\n");
+        let text = format!("time;rps;{titles}\n{rows}").replace('\n', line_end);
+        assert_eq!(read(&text).map(|trace| rates(&trace)), Ok(vec![20.0, 30.0]), "{line_end:?}");
+    }
+}
+
+#[test]
+fn a_row_that_never_ends_is_refused() {
+    let line = format!("{}\n", "x".repeat(1000));
+    let text = format!("time,rps\n2026-03-02 10:00,20\n2026-03-02 10:01,\"{}", line.repeat(2200));
+    let error = read(&text).unwrap_err().to_string();
+    assert!(error.starts_with("line 3: this row is larger than 2 MiB"), "{error}");
+}

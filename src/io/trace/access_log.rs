@@ -8,6 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone};
 
+use super::binary::check_line;
 use super::options::{TraceError, TraceOptions};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
@@ -92,6 +93,7 @@ impl<'a> AccessLog<'a> {
                 Err(_) => String::from_utf8_lossy(&bytes),
             };
             lines.all += 1;
+            check_line(&line, lines.all as u64)?;
             if let Some((author, at)) = find_request(&line, self.now, Offset::UTC) {
                 let log = logs.entry(author).or_insert_with(|| AuthorLog {
                     names_zone: self.names_zone(&line),

@@ -7,6 +7,9 @@ use jiff::tz::Offset;
 use super::options::DateOrder::{self, DayFirst, MonthFirst};
 use super::title::is_letter;
 
+/// The longest text that can be a date. Searching a long note for one would take a while.
+const MAX_DATE_BYTES: usize = 200;
+
 /// Returns true for a date in any format.
 pub fn is_date(cell: &str) -> bool {
     any_date(cell).is_some()
@@ -24,6 +27,9 @@ fn any_date(cell: &str) -> Option<DateTime> {
 /// Parses a date with its offset from UTC, if it has one. The time of day is midnight if it is
 /// missing.
 pub fn parse_date(text: &str, order: DateOrder) -> Option<(DateTime, Option<Offset>)> {
+    if text.len() > MAX_DATE_BYTES {
+        return None;
+    }
     let has_several_cells = text.contains([';', '|', '\t']);
     if has_several_cells {
         return None;

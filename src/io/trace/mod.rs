@@ -7,6 +7,7 @@
 //! request. What remains ambiguous is an error that names the option to pass.
 
 mod access_log;
+mod binary;
 mod calendar;
 mod date;
 mod encoding;
@@ -85,11 +86,7 @@ pub enum TraceZone {
 pub fn read(input: impl Read, options: &TraceOptions) -> Result<(Trace, TraceSource), TraceError> {
     let text = read_head(zeros::skip_zeros(decode(input)))?;
     let head = &text.head;
-    if is_binary(head) {
-        return Err(TraceError::new(
-            "this is not a text file. Save a spreadsheet as CSV, and unpack a compressed file",
-        ));
-    }
+    binary::check_head(head)?;
 
     match AccessLog::find(head) {
         Some(log) if log.is_unmistakable() => log.read(text.reader, options),
@@ -97,14 +94,6 @@ pub fn read(input: impl Read, options: &TraceOptions) -> Result<(Trace, TraceSou
         Some(log) if !is_csv(head, options) => log.read(text.reader, options),
         _ => read_csv(text.reader, head, options).map_err(|error| explain_refusal(error, head)),
     }
-}
-
-/// Returns true for a file that is not text. In compressed data, a tenth of the bytes are control
-/// characters, while a log has only a few besides those for spacing and colours.
-fn is_binary(head: &str) -> bool {
-    let controls =
-        head.matches(|c| matches!(c, '\x01'..='\x06' | '\x0e'..='\x1a' | '\x1c'..='\x1f'));
-    controls.count() * 50 > head.chars().count()
 }
 
 fn explain_refusal(error: TraceError, head: &str) -> TraceError {

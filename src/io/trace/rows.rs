@@ -2,7 +2,7 @@
 //! all series.
 
 use std::hash::Hasher as _;
-use std::io::Read;
+use std::io::{Read, Take};
 use std::iter;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use csv::StringRecord;
 use fnv::FnvHasher;
 use jiff::Timestamp;
 
+use super::binary::check_line;
 use super::encoding::{blame_encoding, check_encoding};
 use super::number::{self, find_mark, is_missing};
 use super::options::{DecimalMark, TIME_ZONE, TraceError, TraceOptions, UNIT};
@@ -26,6 +27,10 @@ use crate::model::cluster::{Sample, elapsed};
 /// date has a day after the 12th, which shows the order of day and month.
 const HEAD_ROWS: usize = 20_000;
 const HEAD_CELLS: usize = 5_000_000;
+const HEAD_BYTES: usize = 32 << 20;
+
+/// The longest row. After a quote that is never closed, the rest of the file would be one row.
+const MAX_ROW_MIB: u64 = 2;
 
 /// The most rows that a file may have, which is almost ten years at one row a minute.
 const MAX_ROWS: usize = 5_000_000;
@@ -96,21 +101,33 @@ pub fn read(
     Ok((to_trace(samples, &format, options)?, source))
 }
 
-fn next_row(reader: &mut csv::Reader<impl Read>) -> Result<Option<TraceRow>, TraceError> {
+fn next_row(reader: &mut csv::Reader<Take<impl Read>>) -> Result<Option<TraceRow>, TraceError> {
     let mut cells = StringRecord::new();
-    if !reader.read_record(&mut cells)? {
+    let first_line = reader.position().line();
+    reader.get_mut().set_limit(MAX_ROW_MIB << 20);
+    let has_row = reader.read_record(&mut cells);
+    if reader.get_ref().limit() == 0 {
+        let problem = format!("this row is larger than {MAX_ROW_MIB} MiB. Check its quotes");
+        return Err(TraceError::at(first_line, problem));
+    }
+    if !has_row? {
         return Ok(None);
     }
-    Ok(Some(TraceRow { line: reader.position().line() - 1, cells }))
+
+    let line = reader.position().line() - 1;
+    check_line(cells.as_slice(), line)?;
+    Ok(Some(TraceRow { line, cells }))
 }
 
 /// Reads the first rows, from which the format is detected.
-fn read_head(reader: &mut csv::Reader<impl Read>) -> Result<Vec<TraceRow>, TraceError> {
+fn read_head(reader: &mut csv::Reader<Take<impl Read>>) -> Result<Vec<TraceRow>, TraceError> {
     let mut head = Vec::new();
     let mut cell_count = 0;
-    while head.len() < HEAD_ROWS && cell_count < HEAD_CELLS {
+    let mut bytes = 0;
+    while head.len() < HEAD_ROWS && cell_count < HEAD_CELLS && bytes < HEAD_BYTES {
         let Some(row) = next_row(reader)? else { break };
         cell_count += row.cells.len();
+        bytes += row.cells.as_slice().len();
         head.push(row);
     }
     Ok(head)

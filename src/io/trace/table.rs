@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Cursor, Read};
+use std::io::{Cursor, Read, Take};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -50,21 +50,19 @@ impl TraceRow {
     }
 }
 
-/// The characters that separate cells and rows.
+/// The character that separates cells. Rows end with LF, to which `read_head` converts a lone CR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Separators {
     pub cell: u8,
-    row: u8,
 }
 
 impl Separators {
-    pub const CSV: Self = Self { cell: b',', row: b'\n' };
+    pub const CSV: Self = Self { cell: b',' };
 
-    /// Finds the separators that give the most rows with data. Old Macs end lines with `\r`.
+    /// Finds the separator that gives the most rows with data.
     pub fn find(head: &str) -> Self {
-        let row = if head.contains('\n') { b'\n' } else { b'\r' };
         // Of equally good separators, the last one wins.
-        let candidates = [b'|', b'\t', b';', b','].map(|cell| Self { cell, row });
+        let candidates = [b'|', b'\t', b';', b','].map(|cell| Self { cell });
         candidates
             .into_iter()
             .max_by_key(|candidate| {
@@ -84,13 +82,13 @@ impl Separators {
         rows.take(SAMPLE_CELLS).flatten().filter(is_kind).count()
     }
 
-    /// Returns a reader of rows, which can have different lengths.
-    pub fn reader(self, input: impl Read) -> csv::Reader<impl Read> {
+    /// Returns a reader of rows, which can have different lengths. `Take` lets the caller limit them.
+    pub fn reader(self, input: impl Read) -> csv::Reader<Take<impl Read>> {
         let mut builder = ReaderBuilder::new();
         builder.has_headers(false).flexible(true).comment(Some(b'#')).trim(Trim::All);
-        builder.delimiter(self.cell).terminator(Terminator::Any(self.row));
+        builder.delimiter(self.cell).terminator(Terminator::Any(b'\n'));
         // An added line ending gives the last row the right number even if the file lacks one.
-        builder.from_reader(input.chain(Cursor::new([self.row])))
+        builder.from_reader(input.chain(Cursor::new(b"\n")).take(u64::MAX))
     }
 }
 
