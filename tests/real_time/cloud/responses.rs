@@ -257,6 +257,15 @@ async fn a_web_page_is_not_a_success() {
 }
 
 #[tokio::test]
+async fn the_health_checks_of_a_thousand_droplets_are_not_too_long() {
+    // With two forwarding rules, they have 2,000 series of 400 samples.
+    let mut body = br#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#.to_vec();
+    body.resize(2000 * 400 * r#"[1800000000,"100"],"#.len(), b' ');
+    let server = Server::always(200, body);
+    assert_eq!(call(&server.client(), "load_balancer_series").await.unwrap(), "[]");
+}
+
+#[tokio::test]
 async fn a_body_of_ten_megabytes_is_rejected() {
     let declared = Server::always(200, vec![b' '; 10 << 20]);
     let error = declared.client().account().await.unwrap_err();

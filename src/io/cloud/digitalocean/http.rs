@@ -17,13 +17,17 @@ use super::ApiUrl;
 use super::failure::{self, FailedRequest};
 use super::options::ClientOptions;
 use super::proxy::explain_connection;
+use super::series_names::load_balancer_series_name;
 use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::error::NO_REQUEST;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
-use crate::model::cluster::format_duration;
+use crate::model::cluster::{LoadBalancerSeries, format_duration};
 
 /// The largest response that is read. For comparison, a page of 200 droplets has about 1 MB.
 const MAX_BODY_BYTES: usize = 8 << 20;
+/// Health checks have a series for each droplet and forwarding rule, and the API cannot split them. For
+/// 1,000 droplets, each rule takes about 8 MB.
+const MAX_HEALTH_BODY_BYTES: usize = 128 << 20;
 const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an idle connection is kept. Servers wait longer, so no request is written to a
@@ -249,6 +253,7 @@ async fn read_body(
         retry_after: None,
     };
 
+    let max_bytes = max_body_bytes(request);
     let mut body = Vec::new();
     loop {
         let chunk = match response.chunk().await {
@@ -256,12 +261,20 @@ async fn read_body(
             Ok(None) => return Ok(body),
             Err(error) => return Err(failed(CloudErrorKind::Unreachable, &explain_cutoff(&error))),
         };
-        if body.len() + chunk.len() > MAX_BODY_BYTES {
-            let message = format!("it is longer than {} MiB", MAX_BODY_BYTES >> 20);
+        if body.len() + chunk.len() > max_bytes {
+            let message = format!("it is longer than {} MiB", max_bytes >> 20);
             return Err(failed(CloudErrorKind::InvalidResponse, &message));
         }
         body.extend_from_slice(&chunk);
     }
+}
+
+fn max_body_bytes(request: &ApiRequest) -> usize {
+    let health_checks = load_balancer_series_name(LoadBalancerSeries::HealthChecks);
+    if request.segments.last().is_some_and(|name| name == health_checks) {
+        return MAX_HEALTH_BODY_BYTES;
+    }
+    MAX_BODY_BYTES
 }
 
 fn explain_cutoff(error: &reqwest::Error) -> String {
