@@ -9,8 +9,8 @@ use crate::util::input::read_small_file;
 use crate::util::text::group_digits;
 use crate::util::token::hide_tokens;
 
-/// The most droplets at the start of a scenario. Each keeps its metrics in memory.
-const MAX_DROPLETS: usize = 10_000;
+/// The most resources of each kind at the start of a scenario. All of them are kept in memory.
+const MAX_RESOURCES: usize = 10_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
@@ -127,10 +127,7 @@ impl Scenario {
             check_share("the probability of a fault", fault.probability)?;
         }
 
-        let others: usize = self.droplets.iter().map(|group| usize::from(group.count)).sum();
-        if others + self.cluster.clones as usize >= MAX_DROPLETS {
-            return Err(format!("it has more than {} droplets", group_digits(MAX_DROPLETS)));
-        }
+        self.check_counts()?;
         if self.metrics.step < Duration::from_secs(1) {
             return Err("metrics.step must be at least 1s".to_owned());
         }
@@ -142,6 +139,26 @@ impl Scenario {
             check_size("droplets", &droplets.size)?;
         }
         check_size("cluster", &self.cluster.size)
+    }
+
+    fn check_counts(&self) -> Result<(), String> {
+        let others = self.others;
+        let groups = self.droplets.iter().map(|group| u32::from(group.count));
+        let base_and_more = [1, self.cluster.clones, others.droplets, others.pool_droplets];
+        let droplets = groups.chain(base_and_more).fold(0, u32::saturating_add);
+
+        for (kind, count) in [
+            ("droplets", droplets),
+            ("snapshots", others.snapshots),
+            ("load balancers", others.load_balancers),
+            ("tags", others.tags),
+            ("SSH keys", self.account.ssh_keys),
+        ] {
+            if count as usize > MAX_RESOURCES {
+                return Err(format!("it has more than {} {kind}", group_digits(MAX_RESOURCES)));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -173,6 +190,27 @@ mod tests {
         assert!(parse(9999).is_ok());
         for clones in [10_000, u32::MAX] {
             assert!(parse(clones).unwrap_err().to_string().ends_with("more than 10,000 droplets"));
+        }
+    }
+
+    #[test]
+    fn every_count_of_resources_is_limited() {
+        for key in [
+            "others.droplets",
+            "others.pool_droplets",
+            "others.snapshots",
+            "others.load_balancers",
+            "others.tags",
+            "account.ssh_keys",
+        ] {
+            let parse = |count: u32| {
+                let text = format!("description = 'x'\nworkload.base = 1.0\n{key} = {count}");
+                Scenario::parse(&text, "x")
+            };
+            assert!(parse(9000).is_ok(), "{key}");
+            for count in [10_001, u32::MAX] {
+                assert!(parse(count).is_err_and(|it| it.to_string().contains("10,000")), "{key}");
+            }
         }
     }
 }
