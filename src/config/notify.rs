@@ -22,6 +22,23 @@ impl SecretUrl {
         &self.0
     }
 
+    /// Returns true if a text may quote the secret, as some servers do in their errors.
+    pub(crate) fn may_be_in(&self, text: &str) -> bool {
+        /// The length from which a word is no common one that happens to be in a secret.
+        const LONG_WORD: usize = 8;
+
+        let url = &self.0;
+        let parts = [url.username(), url.password().unwrap_or_default(), url.path()];
+        let secret = format!("{} {}", parts.join(" "), url.query().unwrap_or_default());
+        let secret = secret.to_lowercase();
+        let text = text.to_lowercase();
+
+        let ends_word = |c: char| !c.is_alphanumeric();
+        text.contains('/')
+            || secret.split(ends_word).any(|part| part.len() > 3 && text.contains(part))
+            || text.split(ends_word).any(|word| word.len() >= LONG_WORD && secret.contains(word))
+    }
+
     fn parse(text: &str) -> Result<Self, String> {
         let url = Url::parse(text).map_err(|error| format!(". The URL is invalid: {error}"))?;
         let is_safe = url.scheme() == "https"
@@ -75,6 +92,15 @@ impl fmt::Display for Receiver {
 pub struct Notify {
     pub(crate) receiver: Receiver,
     pub events: Vec<AlertEvent>,
+    /// The place among the entries of the configuration, from 1.
+    number: usize,
+}
+
+/// Names the receiver with its place, because several can have the same host.
+impl fmt::Display for Notify {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in [[notify]] entry {}", self.receiver, self.number)
+    }
 }
 
 const KEYS: [&str; 5] = ["webhook", "slack", "command", "heartbeat", "events"];
@@ -91,7 +117,10 @@ pub fn notify(name: &'static str) -> Field<Vec<Notify>> {
         parse: Box::new(move |value| {
             // An error message would quote the value, so it stays hidden until it is parsed.
             let mut entries = std::mem::replace(value, "(hidden)".into());
-            let parsed = parse(&mut entries)?;
+            let mut parsed = parse(&mut entries)?;
+            for (number, notify) in (1..).zip(&mut parsed) {
+                notify.number = number;
+            }
             *value = entries;
             Ok(parsed)
         }),
@@ -112,13 +141,13 @@ fn parse_entry(value: &mut Value) -> Result<Notify, String> {
             return Err(". `heartbeat` gets no notifications, so it has no `events`".to_owned());
         }
         *value = receiver.to_string().into();
-        return Ok(Notify { receiver, events: Vec::new() });
+        return Ok(Notify { receiver, events: Vec::new(), number: 0 });
     }
 
     let events = parse_events(table)?;
     let names: Vec<&str> = events.iter().map(|event| event.key()).collect();
     *value = format!("{receiver} ({})", names.join(", ")).into();
-    Ok(Notify { receiver, events })
+    Ok(Notify { receiver, events, number: 0 })
 }
 
 fn parse_receiver(table: &Table) -> Result<Receiver, String> {
@@ -212,6 +241,18 @@ mod tests {
                 .to_advice()
                 .plain();
             assert!(errors.contains(message) && !errors.contains("secret"), "{errors}");
+        }
+    }
+
+    #[test]
+    fn a_text_that_quotes_any_part_of_the_secret_is_recognised() {
+        let url = "https://ada:sesame@hooks.example.com/services/T0/a1B2c3D4e5F6?key=k9k9k9";
+        let url = super::SecretUrl::parse(url).unwrap();
+        for text in ["Cannot POST /T0", "no A1B2C3D4E5F6", "a1B2c3D4…", "%3Dk9k9k9", "sesame?"] {
+            assert!(url.may_be_in(text), "{text}");
+        }
+        for text in ["no_service", "no_active_hooks", "Invalid API key"] {
+            assert!(!url.may_be_in(text), "{text}");
         }
     }
 }

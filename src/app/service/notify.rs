@@ -45,12 +45,14 @@ struct PendingHeartbeat {
 
 struct Queued {
     notification: Notification,
+    /// The receiver as messages name it. A reload can change its place in the configuration.
+    receiver: String,
     created_at: Instant,
 }
 
 impl Queued {
-    fn new(notification: Notification) -> Self {
-        Self { notification, created_at: Instant::now() }
+    fn new(notification: Notification, receiver: String) -> Self {
+        Self { notification, receiver, created_at: Instant::now() }
     }
 }
 
@@ -90,7 +92,7 @@ impl Notifier {
             let receiver = &subscriber.notify.receiver;
             let is_busy = self.heartbeats.iter().any(|pending| pending.receiver == *receiver);
             if matches!(receiver, Receiver::Heartbeat(_)) && !is_busy {
-                let task = tokio::spawn(beat(receiver.clone()));
+                let task = tokio::spawn(beat(subscriber.notify.clone()));
                 self.heartbeats.push(PendingHeartbeat { receiver: receiver.clone(), task });
             }
         }
@@ -103,10 +105,9 @@ impl Notifier {
             if !notify.events.contains(&notification.event) {
                 continue;
             }
-            if queue.try_send(Queued::new(notification.clone())).is_err() {
+            if queue.try_send(Queued::new(notification.clone(), notify.to_string())).is_err() {
                 let cluster = notification.cluster.as_str();
-                let receiver = &notify.receiver;
-                tracing::error!(cluster, "Dropped a notification: {receiver} does not accept any");
+                tracing::error!(cluster, "Dropped a notification: {notify} does not accept any");
             }
         }
     }
@@ -134,16 +135,15 @@ impl Notifier {
 
 fn start_delivery(receiver: Receiver) -> mpsc::Sender<Queued> {
     let (sender, queue) = mpsc::channel(MAX_WAITING);
-    let name = receiver.to_string();
-    tokio::spawn(deliver(name, queue, async move |notification: &Notification| {
+    tokio::spawn(deliver(queue, async move |notification: &Notification| {
         send(&receiver, &notification.to_json()).await
     }));
     sender
 }
 
-async fn beat(receiver: Receiver) {
-    let Err(error) = send(&receiver, &Value::Null).await else { return };
-    tracing::info!("Cannot send the {receiver} ({error})");
+async fn beat(notify: Notify) {
+    let Err(error) = send(&notify.receiver, &Value::Null).await else { return };
+    tracing::info!("Cannot send the {notify} ({error})");
     if let SendError::Busy { pause, .. } = error {
         sleep(pause).await;
     }
@@ -153,7 +153,6 @@ async fn beat(receiver: Receiver) {
 /// sent again together with the next ones, in their order, so that it does not hold them up. Only a
 /// receiver that asks for a pause holds them all up.
 async fn deliver(
-    receiver: String,
     mut queue: mpsc::Receiver<Queued>,
     send: impl AsyncFn(&Notification) -> Result<(), SendError>,
 ) {
@@ -176,7 +175,7 @@ async fn deliver(
 
         let has_new = waiting.len() > retries;
         delay = if has_new { MIN_DELAY } else { (delay * 2).min(MAX_DELAY) };
-        waiting = try_each(waiting, retries, &receiver, &queue, &send).await;
+        waiting = try_each(waiting, retries, &queue, &send).await;
     }
 }
 
@@ -185,7 +184,6 @@ async fn deliver(
 async fn try_each(
     due: Vec<Queued>,
     retries: usize,
-    receiver: &str,
     queue: &mpsc::Receiver<Queued>,
     send: &impl AsyncFn(&Notification) -> Result<(), SendError>,
 ) -> Vec<Queued> {
@@ -195,6 +193,7 @@ async fn try_each(
         let Err(error) = send(&queued.notification).await else { continue };
 
         let cluster = queued.notification.cluster.as_str();
+        let receiver = &queued.receiver;
         let is_rejected = matches!(error, SendError::Rejected(_));
         if is_rejected || queued.created_at.elapsed() > MAX_AGE || queue.is_closed() {
             tracing::error!(cluster, "Dropped a notification: {receiver} failed ({error})");
@@ -255,16 +254,15 @@ mod tests {
         let started_at = Instant::now();
         let sent = Mutex::new(Vec::new());
         let at = |second| started_at + Duration::from_secs(second);
-        let deliver =
-            deliver("the receiver".to_owned(), queue, async |notification: &Notification| {
-                let now = started_at.elapsed().as_secs();
-                sent.lock().unwrap().push((now, notification.id.clone()));
-                result(now, &notification.id)
-            });
+        let deliver = deliver(queue, async |notification: &Notification| {
+            let now = started_at.elapsed().as_secs();
+            sent.lock().unwrap().push((now, notification.id.clone()));
+            result(now, &notification.id)
+        });
         let create = async {
             for (second, id) in notifications {
                 tokio::time::sleep_until(at(*second)).await;
-                sender.send(Queued::new(notification(id))).await.unwrap();
+                sender.send(Queued::new(notification(id), String::new())).await.unwrap();
             }
             tokio::time::sleep_until(at(seconds)).await;
         };
@@ -282,7 +280,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_notification_that_fails_does_not_hold_up_the_next_one() {
         let result = |_, id: &str| {
-            if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) }
+            if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY, None, None)) } else { Ok(()) }
         };
         let attempts = attempts(&[(0, "bad"), (1000, "good")], 2000, result).await;
         assert!(attempts.contains(&attempt(1000, "good")), "{attempts:?}");
@@ -292,7 +290,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn notifications_arrive_in_their_order_after_an_outage() {
         let result = |now, _: &str| {
-            if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) }
+            if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY, None, None)) } else { Ok(()) }
         };
         let mut attempts =
             attempts(&[(0, "first"), (10, "second"), (20, "third")], 1000, result).await;
@@ -305,7 +303,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_receiver_that_asks_for_a_pause_gets_nothing_until_its_end() {
-        let busy = || http_error(StatusCode::TOO_MANY_REQUESTS, Some(Duration::from_secs(90)));
+        let busy =
+            || http_error(StatusCode::TOO_MANY_REQUESTS, None, Some(Duration::from_secs(90)));
         let result = |now, _: &str| if now < 90 { Err(busy()) } else { Ok(()) };
         let attempts = attempts(&[(0, "first"), (0, "second"), (30, "third")], 1000, result).await;
         assert_eq!(
@@ -322,7 +321,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_notification_is_retried_for_a_day_unless_it_is_rejected() {
         let last = async |status| {
-            attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status, None))).await.pop()
+            attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status, None, None)))
+                .await
+                .pop()
         };
         for status in [
             StatusCode::INTERNAL_SERVER_ERROR,

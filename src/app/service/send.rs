@@ -10,17 +10,21 @@ use serde_json::{Value, json};
 use crate::config::{Receiver, SecretUrl};
 use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::digitalocean::{
-    Headers, careful_client, cause, explain_connection, is_loopback,
+    Headers, careful_client, cause, explain_connection, is_loopback, read_error_body,
 };
 use crate::io::hook::{HookCall, Hooks, Processes};
 use crate::model::cluster::format_duration;
 use crate::util::hang::unless_hanging;
+use crate::util::text::clean;
 
 /// How long a receiver may take for a notification.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest pause that a receiver can request with `Retry-After`.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
+
+/// The longest explanation of a receiver that is shown.
+const MAX_REASON_CHARS: usize = 100;
 
 /// The environment variables that a command gets, each with the JSON field that fills it.
 const VARIABLES: [(&str, &str); 6] = [
@@ -102,20 +106,35 @@ fn slack_message(text: &str) -> Value {
 }
 
 /// Posts a JSON document, or only gets the URL.
-async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
-    let url = url.expose().clone();
+async fn request(secret: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
+    let url = secret.expose().clone();
     let client = build_client(&url).await?;
     let request = match body {
         Some(body) => client.post(url).header("content-type", "application/json").body(body),
         None => client.get(url),
     };
 
-    let response = request.send().await.map_err(|error| no_response(&error))?;
+    let mut response = request.send().await.map_err(|error| no_response(&error))?;
     if response.status().is_success() {
         return Ok(());
     }
     let headers = Headers::parse(response.status(), response.headers(), Timestamp::now());
-    Err(http_error(response.status(), headers.retry_after))
+    let body = read_error_body(&mut response).await;
+    let reason = short_reason(&body).filter(|reason| !secret.may_be_in(reason));
+    Err(http_error(response.status(), reason.as_deref(), headers.retry_after))
+}
+
+/// Returns the explanation in an error response, such as Slack's `channel_is_archived`.
+fn short_reason(body: &[u8]) -> Option<String> {
+    let json: Option<Value> = serde_json::from_slice(body).ok();
+    let text = match &json {
+        Some(json) => json["message"].as_str().or(json["error"].as_str())?,
+        None => str::from_utf8(body).ok()?,
+    };
+
+    let reason = clean(text.trim());
+    let is_short = (1..=MAX_REASON_CHARS).contains(&reason.chars().count());
+    (is_short && !reason.starts_with(['<', '{'])).then(|| reason.into_owned())
 }
 
 /// Builds an HTTP client with a timeout, because reading the system's certificates can hang.
@@ -143,13 +162,19 @@ fn no_response(error: &reqwest::Error) -> SendError {
     SendError::Temporary(explain_connection(error, &cause))
 }
 
-pub(super) fn http_error(status: StatusCode, retry_after: Option<Duration>) -> SendError {
-    let redirect = if status.is_redirection() {
-        ". Redirects are not followed, so correct the URL"
+pub(super) fn http_error(
+    status: StatusCode,
+    reason: Option<&str>,
+    retry_after: Option<Duration>,
+) -> SendError {
+    let code = status.as_u16();
+    let text = if status.is_redirection() {
+        format!("HTTP {code}. Redirects are not followed, so correct the URL")
+    } else if let Some(reason) = reason {
+        format!("HTTP {code}: {reason}")
     } else {
-        ""
+        format!("HTTP {code}")
     };
-    let text = format!("HTTP {}{redirect}", status.as_u16());
 
     if let Some(pause) = retry_after
         && !pause.is_zero()
@@ -176,5 +201,20 @@ mod tests {
     fn a_name_mentions_nobody_and_disguises_no_link() {
         let message = slack_message("<!here> @all [a](b) root@web");
         assert_eq!(message["text"], "&lt;!here&gt; @\u{200b}all [a]\u{200b}(b) root@web");
+    }
+
+    #[test]
+    fn only_a_short_text_is_a_reason() {
+        for (body, reason) in [
+            ("no_service\n", Some("no_service")),
+            (r#"{"message": "Unknown Webhook", "code": 10015}"#, Some("Unknown Webhook")),
+            ("gone\x1b\nfor good", Some("gone for good")),
+            ("<h1>Gone", None),
+            (r#"{"ok": false}"#, None),
+            (&"long ".repeat(30), None),
+            ("", None),
+        ] {
+            assert_eq!(short_reason(body.as_bytes()).as_deref(), reason, "{body}");
+        }
     }
 }

@@ -447,7 +447,7 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
         cluster("web", "web")
     );
     let mut service = Service::start(&api, &config, &[]);
-    let line = service.wait_for("Cannot notify webhook 127.0.0.1 (HTTP 500)");
+    let line = service.wait_for("Cannot notify webhook 127.0.0.1 in [[notify]] entry 1 (HTTP 500");
     assert_eq!(line["level"], "warn");
     poll::until("third notification", || receiver.lines().len() >= 3);
     // Several more refreshes fail.
@@ -591,7 +591,7 @@ fn the_doctor_sends_a_test_and_shows_the_error_of_a_command() {
     let output = command.current_dir(&home).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(
-        text.contains("cannot notify command sh (exit status: 9: no test)")
+        text.contains("cannot notify command sh in [[notify]] entry 3 (exit status: 9: no test)")
             && text.contains("sent a test to webhook"),
         "{text}"
     );

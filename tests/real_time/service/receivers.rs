@@ -49,13 +49,31 @@ fn requests_name_the_program_and_errors_their_cause() {
     let text = notify(home.path(), &receivers, &[("HTTPS_PROXY", &proxy.address)]);
     for cause in [
         "HTTP 429, asks to wait 1m 30s",
-        "webhook 127.0.0.1 (Connection refused",
-        "alerts.invalid (the connection through the proxy 127.0.0.1:",
+        "webhook 127.0.0.1 in [[notify]] entry 2 (Connection refused",
+        "alerts.invalid in [[notify]] entry 3 (the connection through the proxy 127.0.0.1:",
     ] {
         assert!(text.contains(cause), "no {cause:?} in {text}");
     }
     assert!(busy.asked()[0].headers.contains("user-agent: dropscale/"));
     assert_eq!(proxy.lines(), ["CONNECT alerts.invalid:443"]);
+}
+
+#[test]
+fn a_failure_names_the_entry_and_the_reason_of_the_service() {
+    let home = tempfile::tempdir().unwrap();
+    let archived = Server::always(410, "channel_is_archived");
+    let echoing = Server::always(404, "No such hook: hook-secret");
+    let receivers = format!(
+        "{{ heartbeat = '{0}' }}, {{ slack = '{0}/hook-secret' }}, {{ slack = '{1}/hook-secret' }}",
+        archived.address, echoing.address
+    );
+    let text = notify(home.path(), &receivers, &[]);
+    for failure in [
+        "cannot notify slack 127.0.0.1 in [[notify]] entry 2 (HTTP 410: channel_is_archived)",
+        "cannot notify slack 127.0.0.1 in [[notify]] entry 3 (HTTP 404)",
+    ] {
+        assert!(text.contains(failure), "no {failure:?} in {text}");
+    }
 }
 
 #[test]

@@ -284,7 +284,8 @@ fn explain_cutoff(error: &reqwest::Error) -> String {
     format!("the connection broke during the response: {}", cause(error))
 }
 
-async fn read_error_body(response: &mut reqwest::Response) -> Vec<u8> {
+/// Reads the start of a body, as far as it arrives.
+pub async fn read_error_body(response: &mut reqwest::Response) -> Vec<u8> {
     let mut body = Vec::new();
     while body.len() < MAX_ERROR_BODY_BYTES {
         let Ok(Some(chunk)) = response.chunk().await else { break };

@@ -32,7 +32,7 @@ pub use api_url::ApiUrl;
 pub(crate) use api_url::is_loopback;
 pub use client::Client;
 pub(crate) use connection::AcceptedWrite;
-pub(crate) use http::{Headers, careful_client, cause, install_cryptography};
+pub(crate) use http::{Headers, careful_client, cause, install_cryptography, read_error_body};
 pub use options::{ClientOptions, TokenSource};
 pub(crate) use pages::take_items;
 pub(crate) use patience::WaitListener;

@@ -24,7 +24,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::screen::{Activity, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::service::send_test;
-use crate::config::{Origin, Receiver};
+use crate::config::{Notify, Origin, Receiver};
 use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
     Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
@@ -212,9 +212,9 @@ async fn repair(
 }
 
 /// Returns the receivers to test. A heartbeat is left out: it would hide that the service is down.
-fn receivers_to_test(session: &Session) -> impl Iterator<Item = &Receiver> {
-    let receivers = session.config.notify.iter().map(|notify| &notify.receiver);
-    receivers.filter(|receiver| !matches!(receiver, Receiver::Heartbeat(_)))
+fn receivers_to_test(session: &Session) -> impl Iterator<Item = &Notify> {
+    let entries = session.config.notify.iter();
+    entries.filter(|notify| !matches!(notify.receiver, Receiver::Heartbeat(_)))
 }
 
 /// Refuses `--notify` before the account is read, which can take most of a minute.
@@ -237,10 +237,10 @@ async fn send_notifications(
     console: Console,
 ) -> Vec<Diagnosis> {
     let mut found = Vec::new();
-    for receiver in receivers_to_test(session) {
-        let _notifying = console.working_on(&format!("Notifying {receiver} …"), None);
-        let result = send_test(receiver, &session.spec().name, observation.at).await;
-        found.push(Diagnosis::of_notification(&receiver.to_string(), result));
+    for notify in receivers_to_test(session) {
+        let _notifying = console.working_on(&format!("Notifying {notify} …"), None);
+        let result = send_test(&notify.receiver, &session.spec().name, observation.at).await;
+        found.push(Diagnosis::of_notification(&notify.to_string(), result));
     }
     found
 }
