@@ -26,20 +26,19 @@ const NOT_OF_ROUTE: [&str; 12] = [
 ];
 
 /// `ssh -G` prints these paths without the quotes that they may need.
-const PATHS: [&str; 9] = [
+const PATHS: [&str; 8] = [
     "identityfile",
     "certificatefile",
     "identityagent",
     "forwardagent",
     "controlpath",
-    "revokedhostkeys",
     "pkcs11provider",
     "securitykeyprovider",
     "xauthlocation",
 ];
 
 /// Settings with several paths, which `ssh -G` prints on one line and without quotes.
-const PATH_LISTS: [&str; 2] = ["userknownhostsfile", "globalknownhostsfile"];
+const PATH_LISTS: [&str; 3] = ["userknownhostsfile", "globalknownhostsfile", "revokedhostkeys"];
 
 /// The beginnings of words that start a path, and so don't continue the previous one.
 const PATH_STARTS: [&str; 6] = ["/", "~", "./", "../", "%d", "${"];
@@ -186,6 +185,11 @@ fn quote_path(path: &str) -> String {
 
 /// Splits a list in which a space can separate two paths, or be a part of one.
 fn split_paths(list: &str) -> Vec<String> {
+    // Before OpenSSH 10.3, `RevokedHostKeys` takes only one path, so a wrong split would be an error.
+    if Path::new(list).exists() {
+        return vec![list.to_owned()];
+    }
+
     let mut paths: Vec<String> = Vec::new();
     for word in list.split(' ') {
         match paths.last_mut() {
@@ -230,6 +234,24 @@ mod tests {
             &[&existing("known hosts"), "second"],
         ] {
             assert_eq!(split_paths(&paths.join(" ")), paths);
+        }
+    }
+
+    #[test]
+    fn revoked_host_keys_are_one_path_or_several() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["keys", "keys of last year"] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let existing = format!("{}/keys of last year", folder.path().display());
+
+        for (printed, written) in [
+            ("/missing/a /missing/b c", r#"/missing/a "/missing/b c""#),
+            ("/missing/b c", r#""/missing/b c""#),
+            (&existing, &format!("\"{existing}\"")),
+        ] {
+            let value = Routes::default().standalone_value("revokedhostkeys", printed, "");
+            assert_eq!(value.unwrap(), written);
         }
     }
 }
