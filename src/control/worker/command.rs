@@ -14,6 +14,8 @@ use crate::util::amount::plural;
 pub enum Command {
     /// Refreshes everything now.
     Refresh { cluster: usize },
+    /// Refreshes a cluster if another machine has locked it or worked on it since the last refresh.
+    ReadLock { cluster: usize },
     /// Turns autoscaling on or off.
     Auto { cluster: usize, on: bool },
     /// Runs an operation. The user has confirmed it.

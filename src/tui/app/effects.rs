@@ -20,7 +20,13 @@ impl App {
                     self.open_first_page(Some(id));
                 }
                 Effect::ShowLogs(scope) => self.show_logs(scope),
-                Effect::Show(view) => self.set_overlay(Some(view)),
+                Effect::Show(view) => {
+                    self.set_overlay(Some(view));
+                    if self.is_asking() {
+                        let cluster = self.shared.settings.cluster;
+                        self.tasks.push(Task::Send(Command::ReadLock { cluster }));
+                    }
+                }
                 Effect::Close => {
                     if self.overlay.is_some() {
                         self.set_overlay(None);

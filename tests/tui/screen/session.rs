@@ -83,6 +83,7 @@ impl Session {
             Task::Send(command) => !matches!(
                 command,
                 Command::Refresh { .. }
+                    | Command::ReadLock { .. }
                     | Command::Focus { .. }
                     | Command::Show { .. }
                     | Command::Range { .. }

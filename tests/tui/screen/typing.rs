@@ -221,7 +221,7 @@ fn a_command_sees_the_change_before_it() {
 fn a_change_starts_although_the_keys_go_on() {
     let mut session = open("", false);
     session.type_keys("uy", 100).type_keys(&"jk".repeat(6), 200);
-    assert_eq!(session.tasks, [up_to(5)]);
+    assert_eq!(session.tasks, [Task::Send(Command::ReadLock { cluster: 0 }), up_to(5)]);
 }
 
 #[test]

@@ -373,6 +373,7 @@ fn recipients<'a>(
             if is_known { tasks } else { &[] }
         }
         Command::Refresh { cluster }
+        | Command::ReadLock { cluster }
         | Command::Auto { cluster, .. }
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }

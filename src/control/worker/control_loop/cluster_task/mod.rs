@@ -98,6 +98,7 @@ enum ClusterJob {
     Refreshed(Box<Controller>, Result<Evaluation, CloudError>),
     CleanedUp(Box<Controller>),
     FetchedDetail(DropletDetail),
+    ReadLock { needs_refresh: bool },
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
     TookSnapshot(String, Result<Image, Advice>),
 }
@@ -121,6 +122,7 @@ pub(super) struct ClusterTask<'a> {
     retry_at: Option<Instant>,
     must_refresh: bool,
     must_clear_name_cache: bool,
+    next_lock_read: Instant,
     outage: Outage,
     /// The invoice, if the token may read it.
     invoice: Option<Vec<InvoiceItem>>,
@@ -181,6 +183,7 @@ impl<'a> ClusterTask<'a> {
             retry_at: None,
             must_refresh: false,
             must_clear_name_cache: false,
+            next_lock_read: start,
             outage: Outage::default(),
             invoice: None,
             next_invoice_read: None,
@@ -265,6 +268,7 @@ impl<'a> ClusterTask<'a> {
                 self.must_clear_name_cache = true;
                 self.refresh_soon();
             }
+            Command::ReadLock { .. } => self.read_lock(),
             Command::Auto { on, .. } => self.set_autoscaling(on),
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
@@ -384,6 +388,11 @@ impl<'a> ClusterTask<'a> {
                 let usage = self.shared.cloud.usage();
                 let detail = self.details.finish(detail, &self.state.spec.timing, usage);
                 self.show_detail(detail);
+            }
+            ClusterJob::ReadLock { needs_refresh } => {
+                if needs_refresh {
+                    self.refresh_soon();
+                }
             }
             ClusterJob::ReadInvoice(invoice) => {
                 self.invoice = invoice.ok();

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::queue::Lane;
+use super::waiting::notice;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
@@ -21,6 +22,7 @@ use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
 use crate::model::cluster::{Observation, Work};
+use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -352,6 +354,10 @@ impl ClusterTask<'_> {
     fn continue_after(&mut self, end: &OperationEnd) {
         if end.was_taken_back() {
             self.record_taken_back(end);
+        } else if end.was_locked_out() && self.inbox.queue.outlasts_lost_lock() {
+            let name = end.state.kind.words().name;
+            let text = format!("{name} waits, because other work on the cluster has started first");
+            self.log(notice(Level::Info, text));
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.was_preempted);
         }

@@ -1,19 +1,24 @@
 //! Decides when a cluster is refreshed next.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::ClusterTask;
 use super::queue::Lane;
+use super::{ClusterJob, ClusterTask};
 use crate::control::worker::command::WaitingChange;
-use crate::model::cluster::{Timing, elapsed};
+use crate::model::cluster::{Observation, Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// However quickly dialogs are opened, the lock is read for them at most this often.
+const MIN_LOCK_READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After this many poll intervals in one phase, and `MIN_LONG_PHASE`, an operation is only waiting.
 const LONG_PHASE_POLLS: u32 = 2;
@@ -26,6 +31,26 @@ impl ClusterTask<'_> {
     pub(super) fn refresh_soon(&mut self) {
         self.must_refresh = true;
         self.schedule();
+    }
+
+    /// Reads the base droplet, whose tags hold the lock and the records of all machines, and refreshes
+    /// if those tags have changed. If the request fails, the refresh reports why.
+    pub(super) fn read_lock(&mut self) {
+        let Some(base) = self.state.observation().and_then(Observation::base_member) else {
+            return;
+        };
+        if self.retry_at.is_some() || Instant::now() < self.next_lock_read {
+            return;
+        }
+        self.next_lock_read = Instant::now() + MIN_LOCK_READ_INTERVAL;
+
+        let id = base.droplet.id;
+        let known_tags: BTreeSet<String> = base.droplet.tags.iter().cloned().collect();
+        let cloud = Arc::clone(&self.shared.cloud);
+        self.jobs.spawn(async move {
+            let tags = cloud.droplet(id).await.map(|base| BTreeSet::from_iter(base.tags));
+            ClusterJob::ReadLock { needs_refresh: tags.ok() != Some(known_tags) }
+        });
     }
 
     /// Returns the time between two refreshes of a small cluster.

@@ -309,6 +309,6 @@ fn too_late() -> EventKind {
     notice(Level::Warning, "Too late to withdraw: nothing is waiting any more")
 }
 
-fn notice(level: Level, text: impl Into<Advice>) -> EventKind {
+pub(super) fn notice(level: Level, text: impl Into<Advice>) -> EventKind {
     EventKind::Finding { level, droplet: None, text: text.into() }
 }

@@ -332,6 +332,12 @@ impl Queue {
         self.entries.get(&Lane::Started).is_some_and(|entry| entry.change.may_wait())
     }
 
+    /// Returns true if the running operation is for a change that waits again if it loses the lock.
+    pub fn outlasts_lost_lock(&self) -> bool {
+        let is_started = |entry: &Entry| matches!(entry.waits_for, Wait::Recovery | Wait::Lock);
+        self.is_starting() || self.entries.get(&Lane::Resize).is_some_and(is_started)
+    }
+
     /// Returns true if autoscaling has to wait until fresh data shows whether a change can start.
     pub fn delays_autoscaling(&self) -> bool {
         self.needs_lock() || self.entries.contains_key(&Lane::Resize)
