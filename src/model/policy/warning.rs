@@ -51,6 +51,17 @@ impl Warning {
         Self { figures: Some(figures), ..Self::new(WarningKind::Load(strain), claim) }
     }
 
+    /// Removes the measurements from a warning about the load, and only keeps how bad that load is.
+    pub(crate) fn drop_load_figures(&mut self) {
+        match self.kind {
+            WarningKind::Load(Strain::Overloaded) => {
+                self.figures = Some("the remaining droplets would be overloaded".to_owned());
+            }
+            WarningKind::Load(_) => self.figures = None,
+            _ => {}
+        }
+    }
+
     pub(crate) fn is_of(&self, kind: WarningKind) -> bool {
         self.kind == kind
     }

@@ -102,8 +102,9 @@ impl Viewpoint<'_> {
 
     /// Returns true if the dialog that takes this droplet out would refuse because of the minimum.
     fn is_needed_for_minimum(&self, id: DropletId) -> bool {
-        let Some(situation) = self.context.cluster.situation() else { return false };
-        matches!(situation.plan_in_turn(&Change::Detach(id)), Err(Refusal::AtMinimum { .. }))
+        let change = Change::Detach(id);
+        let Some(at_start) = self.context.cluster.at_start_of(&change) else { return false };
+        matches!(at_start.plan(&change), Err(Refusal::AtMinimum { .. }))
     }
 
     /// Returns the key that makes up for a droplet which should be taken out.

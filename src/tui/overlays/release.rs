@@ -10,6 +10,7 @@ use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::next::Situation;
 use crate::control::scaling::{Change, Deployment, Operation};
 use crate::control::worker::{ClusterState, Command};
 use crate::model::cluster::{Image, Observation, ReleaseState, ToAdvice, elapsed};
@@ -40,10 +41,10 @@ fn confirm(deployment: Deployment) -> Vec<Effect> {
 /// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for
 /// confirmation.
 fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
-    let ClusterState { spec, policy, .. } = cluster;
-    let Some(observation) = cluster.observation() else {
+    let Some(at_start) = cluster.at_start_of(&Change::Deploy(deployment.clone())) else {
         return confirm(deployment);
     };
+    let Situation { observation, spec, policy } = at_start.situation();
 
     let is_possible = |deployment: &Deployment| deployment.check(observation, spec, policy).is_ok();
     let allows_extra = true;

@@ -45,7 +45,11 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
             )
         }
         StartTime::AfterCreation(ids) => format!("after {} {} been created", names(ids), have(ids)),
-        StartTime::AfterSnapshot => "after the snapshot has been taken".to_owned(),
+        StartTime::AfterSnapshot => {
+            let end =
+                running.map(|it| format!(", after {}", it.describe_end())).unwrap_or_default();
+            format!("now with the snapshot. The release follows it{end}")
+        }
         StartTime::AfterChange(earlier) => {
             format!("after the change that is waiting: {}", name_change(earlier, context))
         }

@@ -1,5 +1,5 @@
 //! Days on which a person confirms changes in quick succession, beside a second machine. What each
-//! dialog says about the start of its change is held against the simulator.
+//! dialog says about the start of its change, and about the load then, is held against the simulator.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -35,6 +35,13 @@ const AT_ONCE: Duration = Duration::from_secs(20);
 
 /// An addition steps aside within this time.
 const TIME_TO_STEP_ASIDE: Duration = Duration::from_secs(45);
+
+/// The droplets at the start of a day, and their CPU usage.
+const DROPLETS: u32 = 5;
+const CPU_PERCENT: f64 = 52.0;
+
+/// A warning of an overload is false if the droplets that remain have less to do than this.
+const CALM_PERCENT: f64 = 75.0;
 
 static START: LazyLock<Regex> =
     LazyLock::new(|| Regex::new("Starts +((?:now|after|before)[^│]*)").unwrap());
@@ -78,6 +85,8 @@ struct Start {
     lock: Option<String>,
     /// Whether what the dialog had named as coming first was true by then.
     is_awaited_true: bool,
+    /// The CPU usage that the traffic causes on the droplets behind the load balancer.
+    cpu_percent: f64,
 }
 
 impl Promise {
@@ -121,6 +130,7 @@ struct Terminal<'a> {
     interface: Handle,
     screen: Screen,
     promises: Vec<Promise>,
+    load_factor: f64,
     /// When each lock was first and last seen in the simulator.
     locks: BTreeMap<String, [Timestamp; 2]>,
 }
@@ -132,7 +142,14 @@ impl<'a> Terminal<'a> {
         let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
         let screen = Screen::of_published(published, options, (120, 36));
-        Self { stage, interface, screen, promises: Vec::new(), locks: BTreeMap::new() }
+        Self {
+            stage,
+            interface,
+            screen,
+            promises: Vec::new(),
+            load_factor: 1.0,
+            locks: BTreeMap::new(),
+        }
     }
 
     fn now(&self) -> Timestamp {
@@ -160,7 +177,10 @@ impl<'a> Terminal<'a> {
             if promise.start.is_none() && promise.has_effect(world) {
                 let lock = if promise.key == 'C' { None } else { lock.clone() };
                 let is_awaited_true = promise.is_awaited_true(world);
-                promise.start = Some(Start { at: now, lock, is_awaited_true });
+                let listed = world.balancers().last().unwrap().members.len();
+                let work = CPU_PERCENT * f64::from(DROPLETS) * self.load_factor;
+                let cpu_percent = work / listed as f64;
+                promise.start = Some(Start { at: now, lock, is_awaited_true, cpu_percent });
             }
         }
     }
@@ -177,6 +197,11 @@ impl<'a> Terminal<'a> {
         let table = self.screen.text();
         let row = ROW.captures_iter(&table).position(|found| found[1] == *clone).unwrap();
         self.screen.keys(&format!("g{}{key}", "j".repeat(row)));
+        for task in self.screen.lock_reads.drain(..) {
+            if let Task::Send(read) = task {
+                self.interface.commands.send(read).await.unwrap();
+            }
+        }
         let promises_before = self.promises.len();
         self.read_and_confirm(key).await;
 
@@ -251,7 +276,8 @@ impl<'a> Terminal<'a> {
         let world = self.stage.cloud.world();
         let count = || world.with(|world| world.droplets().count());
         let before = count();
-        world.with(|world| world.set_load_factor(1.7));
+        self.load_factor = 1.7;
+        world.with(|world| world.set_load_factor(self.load_factor));
         while count() == before {
             self.pass(SECOND).await;
         }
@@ -282,6 +308,9 @@ impl<'a> Terminal<'a> {
         let Some(start) = &promise.start else {
             return if self.was_called_off(promise) { None } else { Some("it has never started") };
         };
+        if promise.dialog.contains("would be overloaded") && start.cpu_percent < CALM_PERCENT {
+            return Some("the dialog warns of an overload that is over when the change starts");
+        }
         let words = promise.words();
 
         let awaits_earlier = words.starts_with("after the change that is waiting");
@@ -337,7 +366,7 @@ impl<'a> Terminal<'a> {
 /// Plays a day, and lets `falsify` change the text of each dialog before it is judged.
 fn play_day(seed: u64, falsify: fn(&str) -> String) -> Option<String> {
     let scene = SCENES[usize::try_from(seed).unwrap() % SCENES.len()];
-    let mut day = Day { seed, min: 2, max: 10, ..Day::new(5, 52.0, 24) };
+    let mut day = Day { seed, min: 2, max: 10, ..Day::new(DROPLETS, CPU_PERCENT, 24) };
     day.has_default_timing = true;
 
     let mut fault = Some("the day was too short".to_owned());

@@ -27,6 +27,7 @@ mod commands;
 mod dialogs;
 mod headline;
 mod input;
+mod key_names;
 mod layout;
 pub mod live;
 pub mod log_summary;
@@ -56,6 +57,8 @@ pub struct Screen {
     pub app: App,
     state: AppState,
     terminal: Terminal<TestBackend>,
+    /// The reads that dialogs have asked for. They are kept apart from the tasks of the keys.
+    pub lock_reads: Vec<Task>,
 }
 
 impl Screen {
@@ -78,7 +81,7 @@ impl Screen {
             app.stop_time_at(std::time::Instant::now());
         }
         let terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-        let mut screen = Self { app, state, terminal };
+        let mut screen = Self { app, state, terminal, lock_reads: Vec::new() };
         screen.draw();
         screen
     }
@@ -95,7 +98,14 @@ impl Screen {
 
     /// Presses a key before the next frame is drawn.
     pub fn press_early(&mut self, code: KeyCode, modifiers: KeyModifiers) -> Vec<Task> {
-        self.app.handle_input(&Event::Key(KeyEvent::new(code, modifiers)))
+        self.handle(&Event::Key(KeyEvent::new(code, modifiers)))
+    }
+
+    fn handle(&mut self, event: &Event) -> Vec<Task> {
+        let mut tasks = self.app.handle_input(event);
+        let is_read = |task: &mut Task| matches!(task, Task::Send(Command::ReadLock { .. }));
+        self.lock_reads.extend(tasks.extract_if(.., is_read));
+        tasks
     }
 
     /// Presses a key and draws the next frame.
@@ -140,7 +150,7 @@ impl Screen {
             Event::Mouse(MouseEvent { kind, column, row, modifiers: KeyModifiers::NONE })
         };
         self.app.handle_input(&event(MouseEventKind::Down(MouseButton::Left)));
-        let tasks = self.app.handle_input(&event(MouseEventKind::Up(MouseButton::Left)));
+        let tasks = self.handle(&event(MouseEventKind::Up(MouseButton::Left)));
         self.draw();
         tasks
     }

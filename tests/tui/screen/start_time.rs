@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::KeyCode;
-use dropscale::cloud::Clock;
-use dropscale::cluster::{Lock, Nonce};
-use dropscale::scaling::{Change, Phase};
+use dropscale::cloud::{Clock, RebootMethod};
+use dropscale::cluster::{Lock, Metric, Nonce};
+use dropscale::scaling::{Change, Operation, Phase};
 use dropscale::simulator::Flaw;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
@@ -47,7 +47,8 @@ impl Terminal {
 
     /// Presses keys, and lets the control loop answer what the last one sends.
     async fn keys(&mut self, keys: &str) {
-        for task in self.screen.keys(keys) {
+        let tasks = self.screen.keys(keys);
+        for task in self.screen.lock_reads.drain(..).chain(tasks) {
             if let Task::Send(command) = task {
                 self.handle.commands.send(command).await.unwrap();
             }
@@ -233,7 +234,7 @@ async fn a_release_names_the_one_that_it_supersedes() {
     let mut terminal = Terminal::open(&bench).await;
     terminal.screen.keys("Nnew snapshot");
     terminal.screen.press(KeyCode::Enter);
-    terminal.screen.expect("Starts after the snapshot has been taken.");
+    terminal.screen.expect("Starts now with the snapshot. The release follows it.");
     terminal.keys("y").await;
 
     terminal.ask_for("deploy built");
@@ -286,4 +287,153 @@ async fn a_version_that_is_being_stopped_is_no_longer_tried_or_released() {
         terminal.handle.state.changed().await.unwrap();
         terminal.draw();
     }
+}
+
+/// Returns four droplets at about 80% CPU, so that three of them would be overloaded.
+async fn busy_cluster(has_target: bool) -> Bench {
+    let mut bench = cluster(3, "");
+    let policy = bench.configure();
+    policy.max = 9;
+    if has_target {
+        (policy.scale_up, policy.targets) = ([].into(), [(Metric::Cpu, 70.0)].into());
+    }
+
+    let cluster = Terminal::open(&bench).await.cluster();
+    let percent = cluster.observation().unwrap().members[1].readings[&Metric::Cpu].value;
+    bench.world.with(|world| world.set_load_factor(85.0 / percent));
+    sleep(bench.spec.timing.metrics_window * 2).await;
+    bench
+}
+
+#[derive(Clone, Copy)]
+enum Machine {
+    This,
+    Other,
+}
+
+/// Checks the screen once it shows a droplet that this change is adding or rebooting.
+async fn during(bench: &Bench, change: Change, machine: Machine, check: fn(&mut Terminal)) {
+    let mut terminal = Terminal::open(bench).await;
+    if matches!(machine, Machine::This) {
+        let run = Command::Run { cluster: 0, operation: Operation::requested(change.clone()) };
+        terminal.handle.commands.send(run).await.unwrap();
+    }
+
+    let is_shown =
+        |it: &ClusterState| it.observation().unwrap().members.iter().any(|m| !m.serves());
+    tokio::select! {
+        end = bench.run(change), if matches!(machine, Machine::Other) => panic!("{end:?}"),
+        () = terminal.until(is_shown) => {}
+    }
+    check(&mut terminal);
+}
+
+async fn reboot_of_web001(bench: &Bench) -> Change {
+    Change::Reboot(bench.look().await.members[1].droplet.id, RebootMethod::Graceful)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dialog_shows_a_lock_that_is_newer_than_the_last_refresh() {
+    let bench = cluster(2, "");
+    let mut terminal = Terminal::open(&bench).await;
+    bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+    terminal.keys("jD").await;
+    terminal.screen.expect("Starts after");
+}
+
+#[tokio::test(start_paused = true)]
+async fn dialogs_on_an_unchanged_cluster_cost_one_request_a_second() {
+    let bench = cluster(2, "");
+    let mut terminal = Terminal::open(&bench).await;
+    let count_requests = || bench.world.with(|world| world.log().len());
+    let before = count_requests();
+    terminal.keys("jDnDnD").await;
+    assert_eq!(count_requests() - before, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_loses_the_lock_waits_and_is_not_called_refused() {
+    for (keys, next) in [("jD", "Next: take web001 out"), ("u", "Next: add 1 droplet")] {
+        let bench = cluster(2, "");
+        let mut terminal = Terminal::open(&bench).await;
+        terminal.keys(keys).await;
+        terminal.screen.expect("now");
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        terminal.keys("y").await;
+        terminal.keys("").await;
+        terminal.screen.expect(next);
+        terminal.screen.expect_absent("refused");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_behind_an_addition_counts_on_the_new_droplets() {
+    for (machine, has_target) in [(Machine::This, true), (Machine::Other, false)] {
+        during(&busy_cluster(has_target).await, Change::Up(3), machine, |terminal| {
+            terminal.ask_for("reboot web001");
+            terminal.screen.expect("Starts after 3 droplets have been added");
+            terminal.screen.expect_absent("would be overloaded");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_behind_a_reboot_still_warns_of_its_own_overload() {
+    let bench = busy_cluster(true).await;
+    during(&bench, reboot_of_web001(&bench).await, Machine::Other, |terminal| {
+        terminal.ask_for("reboot web002");
+        terminal.screen.expect("Starts after");
+        terminal.screen.expect("Requests may fail");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_behind_a_reboot_replaces_that_clone_and_starts_its_snapshot_now() {
+    for machine in [Machine::This, Machine::Other] {
+        let bench = cluster(2, "");
+        during(&bench, reboot_of_web001(&bench).await, machine, |terminal| {
+            terminal.screen.keys("Nnew snapshot");
+            terminal.screen.press(KeyCode::Enter);
+            terminal.screen.expect_absent("will not be replaced");
+            terminal.screen.expect("2 clones");
+            terminal.screen.expect("Starts now with the snapshot. The release follows it, after");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_follows_the_addition_that_its_dialog_has_advised() {
+    let bench = busy_cluster(true).await;
+    let at = bench.clock.now() - Lock::LEASE + SECOND * 30;
+    bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("detach web001");
+    terminal.screen.expect("To add a droplet first, press u");
+
+    terminal.keys("nuuy").await;
+    terminal.ask_for("detach web001");
+    terminal.screen.expect("Starts after the change that is waiting: add 2 droplets.");
+    terminal.screen.expect_absent("would be overloaded");
+    terminal.keys("y").await;
+
+    terminal.until(|cluster| started(cluster).len() == 2).await;
+    assert_eq!(started(&terminal.cluster()), ["up", "detach"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_price_of_an_addition_includes_the_canary() {
+    let mut bench = cluster(2, "");
+    bench.configure().max = 9;
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("deploy built");
+    terminal.keys("y").await;
+    terminal.until(|it| it.observation().unwrap().serving().count() == 4).await;
+
+    let cluster = terminal.cluster();
+    let price = cluster.observation().unwrap().members[0].droplet.size.price.unwrap().monthly;
+    terminal.screen.keys("u");
+    terminal.screen.expect(&format!("${} → ${}", price * 4.0, price * 5.0));
 }

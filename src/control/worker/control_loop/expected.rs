@@ -8,7 +8,8 @@ use crate::control::scaling::{
     Change, CloneProgress, Kind, OperationState, Outcome, Plan, Retry, Selection, Wish,
 };
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Stage,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member, Observation,
+    PROTECT_TAG, Role, Stage, Task, WorkKind,
 };
 use crate::model::policy::{Policy, Refusal};
 use crate::util::amount::plural;
@@ -17,8 +18,6 @@ pub(crate) struct ExpectedCluster<'a> {
     pub observation: Observation,
     /// The clones in `observation` that do not serve yet.
     pub starting: Vec<DropletId>,
-    /// The names of the clones that still exist, but are not counted.
-    pub leaving: Vec<String>,
     /// Made-up IDs of starting clones for which DigitalOcean has not given one yet.
     placeholders: Vec<DropletId>,
     spec: &'a ClusterSpec,
@@ -26,28 +25,58 @@ pub(crate) struct ExpectedCluster<'a> {
 }
 
 impl<'a> ExpectedCluster<'a> {
-    /// Returns `None` until the cluster has been read. A waiting resize is not included.
+    /// Returns the cluster that a resize starts from, or `None` until it has been read. A waiting
+    /// resize is not included.
     pub fn of(cluster: &'a ClusterState) -> Option<Self> {
+        let mut expected = Self::after_running_work(cluster)?;
+        for change in cluster.waiting_operations() {
+            expected.move_droplet(change);
+        }
+        expected.forget_load();
+        Some(expected)
+    }
+
+    pub(super) fn after_running_work(cluster: &'a ClusterState) -> Option<Self> {
         let observed = cluster.observation()?;
         let mut expected = Self {
             observation: observed.clone(),
             starting: Vec::new(),
-            leaving: Vec::new(),
             placeholders: Vec::new(),
             spec: &cluster.spec,
             policy: &cluster.policy,
         };
 
+        expected.observation.history.extend(observed.readings_as_samples(&cluster.policy));
         if cluster.is_operating() || observed.lock().is_some() {
-            expected.finish_observed_work();
+            expected.finish_observed_work(observed);
         }
         if let Some(operation) = &cluster.operation
             && operation.ended_at.is_none_or(|end| end > observed.at)
         {
             expected.finish_own_work(operation);
         }
-        expected.forget_load();
+        if let Some(current) = &cluster.workload.current {
+            expected.move_droplet(&current.change);
+        }
         Some(expected)
+    }
+
+    /// Assumes success for a change that has not started.
+    pub(super) fn finish(&mut self, change: &Change) {
+        self.move_droplet(change);
+        if let Change::Up(count) = change
+            && let Ok(plan) = self.plan_addition(*count)
+        {
+            for name in plan.new_names() {
+                self.add_unlisted(name, None);
+            }
+        }
+    }
+
+    /// Returns true if other droplets will serve than in this observation.
+    pub fn differs_from(&self, present: &Observation) -> bool {
+        let id = |member: &Member| member.droplet.id;
+        !self.observation.serving().map(id).eq(present.serving().map(id))
     }
 
     /// Returns the number of droplets that a resize starts from.
@@ -103,21 +132,89 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Assumes success for the additions and removals that tags show, on whichever machine.
-    fn finish_observed_work(&mut self) {
+    /// Assumes success for the work that tags show, on whichever machine.
+    fn finish_observed_work(&mut self, observed: &Observation) {
         self.observation.locks.clear();
         for member in std::mem::take(&mut self.observation.members) {
             match member.stage() {
                 Stage::Joining if member.lacks_confirmation() => {
                     self.observation.members.push(member);
                 }
+                Stage::Creating | Stage::Joining if observed.is_set_aside(&member) => {
+                    self.observation.members.push(member);
+                }
                 Stage::Creating | Stage::Joining => self.add_starting(member),
-                Stage::Leaving | Stage::Abandoned => self.add_leaving(member),
+                Stage::Leaving | Stage::Abandoned => self.leave_balancer(member.droplet.id),
                 Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {
                     self.observation.members.push(member);
                 }
             }
         }
+
+        for work in observed.current_work() {
+            for id in work.droplets.iter().map(|member| member.droplet.id) {
+                match work.kind {
+                    WorkKind::Task(Task::Detach) => self.move_droplet(&Change::Detach(id)),
+                    WorkKind::Task(Task::Attach) => self.move_droplet(&Change::Attach(id)),
+                    _ => {}
+                }
+            }
+        }
+        // A droplet that was out before its reboot is not marked, and stays out.
+        for member in &observed.members {
+            if member.is_rolling() && !observed.is_set_aside(member) {
+                self.put_into_service(member.droplet.id, self.health_after_check());
+            }
+        }
+    }
+
+    /// Assumes success for a change that takes one droplet out or puts it back. The next change does
+    /// not wait for that droplet's health check.
+    fn move_droplet(&mut self, change: &Change) {
+        match *change {
+            Change::Detach(id) => self.take_out(id),
+            Change::Attach(id) => self.put_into_service(id, Health::Unknown),
+            _ => {}
+        }
+    }
+
+    fn take_out(&mut self, id: DropletId) {
+        let Some(member) = self.member_mut(id) else { return };
+        member.attached = false;
+        if member.role == Role::Clone {
+            member.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
+        }
+        self.leave_balancer(id);
+    }
+
+    fn put_into_service(&mut self, id: DropletId, health: Health) {
+        let Some(member) = self.member_mut(id) else { return };
+        member.droplet.status = DropletStatus::Active;
+        member.attached = true;
+        member.failing_since = None;
+        member.health = health;
+
+        if let Some(balancer) = &mut self.observation.load_balancer
+            && !balancer.has(id)
+        {
+            balancer.members.push(id);
+        }
+    }
+
+    /// Where no droplet has a result, a healthy one would make all others look doubtful.
+    fn health_after_check(&self) -> Health {
+        let is_known = self.observation.members.iter().any(|it| it.health == Health::Healthy);
+        if is_known { Health::Healthy } else { Health::Unknown }
+    }
+
+    fn leave_balancer(&mut self, id: DropletId) {
+        if let Some(balancer) = &mut self.observation.load_balancer {
+            balancer.members.retain(|member| *member != id);
+        }
+    }
+
+    fn member_mut(&mut self, id: DropletId) -> Option<&mut Member> {
+        self.observation.members.iter_mut().find(|member| member.droplet.id == id)
     }
 
     /// Adds what this process knows before a refresh shows it.
@@ -126,43 +223,32 @@ impl<'a> ExpectedCluster<'a> {
             if matches!(clone.outcome, Some(Outcome::Failed(_) | Outcome::Refused(_))) {
                 continue;
             }
-            match operation.kind {
-                Kind::Up => self.add_unlisted(clone),
-                Kind::Down => self.remove_listed(clone),
+            match (operation.kind, &clone.name) {
+                (Kind::Up, Some(name)) => self.add_unlisted(name, clone.droplet),
+                (Kind::Down, _) => self.remove_listed(clone),
                 _ => {}
             }
         }
     }
 
     fn remove_listed(&mut self, clone: &CloneProgress) {
-        let members = &mut self.observation.members;
-        if let Some(index) =
-            members.iter().position(|member| Some(member.droplet.id) == clone.droplet)
-        {
-            let member = members.remove(index);
-            self.add_leaving(member);
-        }
+        let Some(id) = clone.droplet else { return };
+        self.observation.members.retain(|member| member.droplet.id != id);
+        self.leave_balancer(id);
     }
 
-    fn add_leaving(&mut self, clone: Member) {
-        if let Some(balancer) = &mut self.observation.load_balancer {
-            balancer.members.retain(|id| *id != clone.droplet.id);
-        }
-        self.leaving.push(clone.droplet.name);
-    }
-
-    fn add_unlisted(&mut self, clone: &CloneProgress) {
+    fn add_unlisted(&mut self, name: &str, known_id: Option<DropletId>) {
         let observation = &self.observation;
-        let Some(name) = clone.name.clone() else { return };
         let Some(base) = observation.base_member() else { return };
         if observation.members.iter().any(|member| member.droplet.name == name) {
             return;
         }
 
-        let id = clone.droplet.unwrap_or(DropletId(u64::MAX - self.placeholders.len() as u64));
-        if clone.droplet.is_none() {
+        let id = known_id.unwrap_or(DropletId(u64::MAX - self.placeholders.len() as u64));
+        if known_id.is_none() {
             self.placeholders.push(id);
         }
+        let name = name.to_owned();
         let mut droplet = Droplet { id, name, created_at: observation.at, ..base.droplet.clone() };
         droplet.size.price = observation.clone_price(self.spec);
         droplet.image = None;
@@ -171,20 +257,10 @@ impl<'a> ExpectedCluster<'a> {
 
     fn add_starting(&mut self, mut clone: Member) {
         clone.droplet.tags = vec![self.spec.tag.clone(), self.spec.ownership_tag()];
-        clone.droplet.status = DropletStatus::Active;
-        clone.attached = true;
-        clone.failing_since = None;
-        // Where no droplet has a result, a healthy one would make all others look doubtful.
-        let is_health_known =
-            self.observation.members.iter().any(|member| member.health == Health::Healthy);
-        clone.health = if is_health_known { Health::Healthy } else { Health::Unknown };
-
-        if let Some(balancer) = &mut self.observation.load_balancer
-            && !balancer.has(clone.droplet.id)
-        {
-            balancer.members.push(clone.droplet.id);
-        }
-        self.starting.push(clone.droplet.id);
+        let id = clone.droplet.id;
+        let health = self.health_after_check();
+        self.starting.push(id);
         self.observation.members.push(clone);
+        self.put_into_service(id, health);
     }
 }

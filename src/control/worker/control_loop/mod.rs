@@ -8,6 +8,7 @@
 //! - `expected` and `substitute` tell the interface what the cluster will look like.
 
 pub mod account;
+mod at_start;
 mod changes;
 mod cluster_task;
 mod detail;

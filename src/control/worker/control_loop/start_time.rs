@@ -4,9 +4,12 @@
 use std::sync::Arc;
 
 use super::cluster_task::queue::{Action, Lane, Queue};
+use super::expected::ExpectedCluster;
 use super::state::ClusterState;
 use crate::control::next::{Goal, Next, Situation};
-use crate::control::scaling::{Change, Kind, Operation, OperationState, Resize, Selection};
+use crate::control::scaling::{
+    Change, Kind, Operation, OperationState, Resize, Selection, Shortage,
+};
 use crate::control::worker::command::WaitingChange;
 use crate::model::cluster::{Addition, Advice, DropletId, Urgency, short_list};
 use crate::model::policy::{WarningKind, Warnings};
@@ -73,7 +76,8 @@ impl ClusterState {
         if change.resize().is_some_and(Resize::is_addition) && self.takes_more_clones() {
             return StartTime::WithAddition;
         }
-        if let Some(earlier) = self.workload.queue.ahead_of(change) {
+        let earlier = self.workload.queue.ahead_of(change);
+        if let Some(earlier) = earlier.or_else(|| self.addition_needed_by(change)) {
             return StartTime::AfterChange(earlier.clone());
         }
         if self.is_busy() || (is_resize && self.workload.is_replacement_starting) {
@@ -192,6 +196,18 @@ impl ClusterState {
         }
         let needed = situation.needed_clones(requested);
         if needed.is_empty() { None } else { Some(StartTime::AfterAddition(needed)) }
+    }
+
+    /// Returns the waiting addition, if a new take-out would leave too few droplets without it. The
+    /// dialog of such a take-out advises that addition.
+    fn addition_needed_by(&self, new: &WaitingChange) -> Option<&WaitingChange> {
+        let addition = self.workload.queue.addition()?;
+        let Change::Detach(id) = new.operation()?.change else { return None };
+        if self.waiting_change() == Some(new) {
+            return None;
+        }
+        let expected = ExpectedCluster::after_running_work(self)?.observation;
+        Shortage::without(expected.member(id)?, &expected, &self.policy).map(|_| addition)
     }
 
     /// Returns true while an operation needs the lock, here or on another machine.

@@ -1,6 +1,8 @@
 //! Estimates what another number of droplets would mean for the current traffic.
 
-use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed};
+use crate::model::cluster::{
+    DropletId, Estimate, LoadSample, Metric, Observation, Projection, elapsed,
+};
 use crate::model::policy::rule::evaluate::compare_with_thresholds;
 use crate::model::policy::rule::forecast::planned_limit;
 use crate::model::policy::rule::stepwise;
@@ -138,6 +140,28 @@ impl LoadEstimate {
     }
 }
 
+impl Observation {
+    /// Returns samples for the metrics that only have readings. A sample names how many droplets have
+    /// shared the load, so it also serves for estimates about another set of droplets.
+    pub(crate) fn readings_as_samples(&self, policy: &Policy) -> Vec<LoadSample> {
+        let mut samples = Vec::new();
+        for metric in shared_metrics(self, policy) {
+            if SharedLoad::of_samples(metric, self, policy).is_none()
+                && let Some(load) = SharedLoad::of_readings(metric, self, policy)
+            {
+                samples.push(LoadSample {
+                    at: self.at,
+                    serving: load.serving,
+                    reporting: self.serving().count(),
+                    missing: 0,
+                    values: [(metric, Estimate::exact(load.mean))].into(),
+                });
+            }
+        }
+        samples
+    }
+}
+
 /// Like [`droplets_at_target`], for the mean that a full forecast really plans for.
 pub(crate) fn droplets_as_planned(
     policy: &Policy,
@@ -181,9 +205,13 @@ pub(super) struct SharedLoad {
 
 impl SharedLoad {
     pub fn measure(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
-        let target = target_of(metric, policy);
-
         // Unlike readings, samples stay valid when droplets come and go.
+        Self::of_samples(metric, observation, policy)
+            .or_else(|| Self::of_readings(metric, observation, policy))
+    }
+
+    fn of_samples(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
+        let target = target_of(metric, policy);
         let newest = observation.history.iter().rfind(|sample| sample.values.contains_key(&metric));
         if let Some(sample) = newest
             && elapsed(sample.at, observation.at) <= policy.stale_after
@@ -193,7 +221,11 @@ impl SharedLoad {
             let mean = sample.values.get(&metric)?.value;
             return Some(Self { metric, mean, serving: sample.serving, target });
         }
+        None
+    }
 
+    fn of_readings(metric: Metric, observation: &Observation, policy: &Policy) -> Option<Self> {
+        let target = target_of(metric, policy);
         let readings = compare_with_thresholds(metric, observation, policy);
         if readings.known * 2 < readings.serving {
             return None;

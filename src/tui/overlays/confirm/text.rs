@@ -2,15 +2,14 @@
 
 use super::{ConfirmedEffect, Dialog, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{
-    Change, ConfirmedRelease, Kind, Operation, Plan, ReplacementPlan, Verb,
-};
+use crate::control::next::Situation;
+use crate::control::scaling::{Change, ConfirmedRelease, Kind, Operation, Plan, Verb};
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
 use crate::model::findings::Place;
-use crate::model::policy::{ScalingAction, Warning};
+use crate::model::policy::ScalingAction;
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_displaced, describe_start, name_change};
@@ -22,23 +21,22 @@ const STILL_READING: &str = "The cluster is still being read. Try again in a mom
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    let situation = context.cluster.situation().ok_or(STILL_READING)?;
+    let cluster = context.cluster;
+    let at_start = cluster.at_start_of(change).ok_or(STILL_READING)?;
     // Pauses and limits do not have to wait.
     let plan = if change.kind().needs_no_lock() {
-        context.cluster.plan_change(change).ok_or(STILL_READING)?
+        cluster.plan_change(change).ok_or(STILL_READING)?
     } else {
-        situation.plan_in_turn(change)
+        at_start.plan(change)
     };
-    plan.map_err(|refusal| context.advise(&context.cluster.explain(&refusal)))
-}
+    let mut plan = plan.map_err(|refusal| context.advise(&cluster.explain(&refusal)))?;
 
-/// Returns the plan with its outline.
-fn plan_replacement(context: &Context, id: DropletId) -> Result<(ReplacementPlan, String), String> {
-    let situation = context.cluster.situation().ok_or(STILL_READING)?;
-    let plan = situation.plan_replacement_in_turn(id);
-    let plan = plan.map_err(|why| context.advise(&why.explanation(situation.observation)))?;
-    let outline = plan.outline(situation.observation, situation.spec).to_string();
-    Ok((plan, outline))
+    if !at_start.has_other_droplets
+        && let Some(advice) = opposite_advice(context, change.kind())
+    {
+        plan.warnings.0.insert(0, advice.into());
+    }
+    Ok(plan)
 }
 
 /// Adds to a text when its change starts, and what that does to the changes that are waiting.
@@ -67,16 +65,26 @@ pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
 }
 
 pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
-    let (plan, outline) = match plan_replacement(context, id) {
-        Ok(planned) => planned,
-        Err(why) => return Dialog::explaining("Replace", context.sentence(&why)),
+    let refuse = |why: &str| Dialog::explaining("Replace", context.sentence(why));
+    let Some(at_start) = context.cluster.at_replacement_of(id) else {
+        return refuse(STILL_READING);
+    };
+    let Situation { observation, spec, .. } = at_start.situation();
+    let plan = match at_start.plan_replacement(id) {
+        Ok(plan) => plan,
+        Err(why) => {
+            let present = context.cluster.observation().unwrap_or(observation);
+            return refuse(&context.advise(&why.explanation(present)));
+        }
     };
 
+    let outline = plan.outline(observation, spec).to_string();
     let mut summary = plan.summary();
+    at_start.drop_present_figures(&mut summary.warnings);
     let mut leaving = Vec::new();
     if plan.removes_first() {
         leaving.push(id);
-        summary.warnings.extend(limit_warning(context, id));
+        summary.warnings.extend(at_start.limit_warning(id));
     }
     let confirmed = ConfirmedReplacement {
         droplet: id,
@@ -102,10 +110,8 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
 
 pub(super) fn end_protection(context: &Context, id: DropletId) -> Dialog {
     let dialog = explain_replacement(context, id);
-    let Some((plan, _)) = plan_replacement(context, id).ok().filter(|(it, _)| it.ends_protection)
-    else {
-        return dialog;
-    };
+    let plan = context.cluster.at_replacement_of(id).and_then(|it| it.plan_replacement(id).ok());
+    let Some(plan) = plan.filter(|plan| plan.ends_protection) else { return dialog };
     Dialog {
         title: "Delete the clone that is out?".to_owned(),
         text: plan.describe_protection(),
@@ -205,10 +211,6 @@ pub(in crate::tui::overlays) fn warnings(
     warnings.iter().map(|warning| context.sentence(&context.complete(warning))).collect()
 }
 
-fn limit_warning(context: &Context, absent: DropletId) -> Option<Warning> {
-    context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation()?)
-}
-
 fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
     wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
 }
@@ -230,9 +232,6 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         Err(why) => return Dialog::explaining(change.title(), context.sentence(&why)),
     };
 
-    if let Some(id) = change.absent_droplet() {
-        plan.warnings.extend(limit_warning(context, id));
-    }
     if context.review().is_some_and(|review| review.has_sticky_sessions) {
         plan.warn_of_sticky_sessions();
     }
@@ -243,9 +242,8 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         change => Operation::requested(change),
     };
 
-    let mut cautions = Vec::from_iter(opposite_advice(context, kind).map(Advice::from));
     let leaving = change.absent_droplet();
-    cautions.extend(context.cluster.warnings_in_turn(&plan.warnings, leaving.as_slice()));
+    let mut cautions = context.cluster.warnings_in_turn(&plan.warnings, leaving.as_slice());
     let effect = if let Some(outline) = &plan.text.outline {
         cautions.extend(outline.warnings.iter().map(|warning| context.advise(warning).into()));
         cautions.extend(UnneededSnapshot::describe_deletion(&deleted).map(Advice::from));

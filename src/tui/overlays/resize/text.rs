@@ -32,8 +32,8 @@ const MAX_NEW_NAMES: usize = 7;
 /// Returns the clones that a proposal removes, unless other droplets come or go before them.
 fn leaving_now<'a>(proposal: &'a Proposal<'_>) -> Option<&'a [DropletId]> {
     let Change::Down(Selection::Droplets(ids)) = &proposal.plan()?.change else { return None };
-    let expected = &proposal.start.expected;
-    (expected.starting.is_empty() && expected.leaving.is_empty()).then_some(ids)
+    let present = proposal.start.cluster.observation()?;
+    if proposal.start.expected.differs_from(present) { None } else { Some(ids) }
 }
 
 fn live_cpu_percent(context: &Context) -> Option<f64> {
@@ -272,9 +272,11 @@ impl<'a> Text<'a> {
         let proposal = self.proposal;
         let price = |member: &Member| member.droplet.size.price;
         let of_clone = proposal.start.expected.observation.clone_price(&self.context.cluster.spec);
-        let staying = proposal.counted().filter(|member| !proposal.removes(member));
+        // The extra droplets of a release do not count towards the number, but are billed.
+        let billed = &proposal.start.expected.observation.members;
+        let staying = billed.iter().filter(|member| !proposal.removes(member));
 
-        let before = Cost::sum(proposal.counted().map(price));
+        let before = Cost::sum(billed.iter().map(price));
         let after = Cost::sum(staying.map(price).chain(repeat_n(of_clone, proposal.added())));
         if before.unknown + after.unknown > 0 {
             return None;

@@ -14,6 +14,7 @@ use super::replacement::RunningReplacement;
 use crate::control::next::may_follow;
 use crate::control::scaling::{Change, Kind, Operation, OperationEnd, Outdated, Resize};
 use crate::control::worker::command::WaitingChange;
+use crate::control::worker::control_loop::at_start::ClusterAtStart;
 use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::start_time::StartTime;
 use crate::control::worker::control_loop::state::ClusterState;
@@ -21,7 +22,7 @@ use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::renewed_tag::{RenewedTag, TagKind};
 use crate::model::cluster::{Advice, DropletId, Urgency, advise};
 use crate::model::findings::Level;
-use crate::model::policy::{Warning, Warnings};
+use crate::model::policy::Warnings;
 use crate::util::text::capitalize;
 
 /// How long autoscaling holds back, so that a replacement that has just started can take the lock.
@@ -31,7 +32,7 @@ impl ClusterTask<'_> {
     /// Starts a change that the user has confirmed, or lets it wait.
     pub(super) fn request_change(&mut self, change: WaitingChange) {
         self.publish_queue();
-        let warnings = self.warnings(&change);
+        let warnings = self.warnings(&change).unwrap_or_default();
         let start = self.state.start_time(&change);
         let actions = self.inbox.queue.confirm(change, warnings, &start);
         self.carry_out(actions);
@@ -82,7 +83,7 @@ impl ClusterTask<'_> {
             _ => return,
         };
 
-        let mut warnings = self.warnings(&entry.change);
+        let mut warnings = self.warnings(&entry.change).unwrap_or_default();
         warnings.0.retain(|new| !entry.accepted.iter().any(|old| old.covers(new)));
         let action = if warnings.is_empty() {
             if matches!(entry.change, WaitingChange::Replacement(_)) {
@@ -224,32 +225,21 @@ impl ClusterTask<'_> {
     }
 
     /// Returns what the dialog would warn of now. A refusal is left to the operation.
-    fn warnings(&self, change: &WaitingChange) -> Warnings {
-        let Some(situation) = self.state.situation() else { return Warnings::default() };
+    fn warnings(&self, change: &WaitingChange) -> Option<Warnings> {
+        // Each step of a release checks the cluster itself, and so does a resize.
+        if change.kind().whole() == Kind::Deploy || !change.may_wait() {
+            return None;
+        }
+        let at_start = ClusterAtStart::new(&self.state, change)?;
         match change {
-            // Each step of a release checks the cluster itself, and so does a resize.
-            _ if change.kind().whole() == Kind::Deploy || !change.may_wait() => Warnings::default(),
-            WaitingChange::Operation(operation) => {
-                let Ok(mut plan) = situation.plan_in_turn(&operation.change) else {
-                    return Warnings::default();
-                };
-                plan.warnings.extend(self.limit_warning(&operation.change));
-                plan.warnings
-            }
+            WaitingChange::Operation(it) => Some(at_start.plan(&it.change).ok()?.warnings),
             WaitingChange::Replacement(replacement) => {
-                let Ok(plan) = situation.plan_replacement_in_turn(replacement.droplet) else {
-                    return Warnings::default();
-                };
+                let plan = at_start.plan_replacement(replacement.droplet).ok()?;
                 let mut warnings = plan.summary().warnings;
                 warnings.extend(replacement.difference_to(&plan).map(str::to_owned));
-                warnings
+                Some(warnings)
             }
         }
-    }
-
-    fn limit_warning(&self, change: &Change) -> Option<Warning> {
-        let absent = change.absent_droplet()?;
-        self.state.assessment()?.limit_warning(&[absent], self.state.observation()?)
     }
 
     /// Tells the holder of the lock who waits for it.

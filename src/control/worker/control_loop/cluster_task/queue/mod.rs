@@ -9,7 +9,7 @@
 //! | It is confirmed | Adjusts the number that waits. | Starts if nothing is in its way. Otherwise it waits, and supersedes the change that waits. | Waits for its snapshot, and supersedes any release that waits. |
 //! | Any other release is confirmed | | | Is superseded. |
 //! | It waits for | the creation of a clone that it removes, and its turn | new clones that the minimum needs, and its turn | its snapshot, and then like another change |
-//! | The cluster is free | Starts second, but an addition starts before a later change that is not urgent, such as `b`. | Otherwise starts first, unless its plan has gained a warning. | |
+//! | The cluster is free | Starts second, but an addition starts before a later change that is not urgent, such as `b`, or that needs it. | Otherwise starts first, unless its plan has gained a warning. | |
 //! | An earlier operation is unfinished | A recovery runs first. It then waits for its turn again. | A recovery runs first. It follows at once. | |
 //! | That recovery fails on its droplets | Goes on beside them. | Goes on beside them. | |
 //! | That recovery fails before it works on any | Is cancelled. | Is cancelled. | |
@@ -103,6 +103,11 @@ impl Queue {
             StartTime::Now => self.start_now(change, accepted, None),
             StartTime::AfterRecovery(first) => {
                 self.start_now(change, accepted, Some(first.clone()))
+            }
+            StartTime::AfterChange(earlier) if self.addition() == Some(earlier) => {
+                let actions = self.wait(change, accepted);
+                self.is_addition_first = true;
+                actions
             }
             _ => self.wait(change, accepted),
         }
@@ -305,7 +310,7 @@ impl Queue {
         if new.urgency() == Urgency::Next { self.addition() } else { None }
     }
 
-    fn addition(&self) -> Option<&WaitingChange> {
+    pub fn addition(&self) -> Option<&WaitingChange> {
         self.get(Lane::Resize).filter(|change| change.resize().is_some_and(Resize::is_addition))
     }
 
