@@ -225,7 +225,7 @@ fn read_key_overrides(input: &mut Input<'_>, default: &Keymap) -> Vec<KeyOverrid
     for binding in default.listed_bindings() {
         let names: Vec<String> = binding.keys.iter().map(ToString::to_string).collect();
         let field = keys(binding.name).default(names).lenient();
-        if let Some(keys) = input.read_given(&KEYS, field, &format!("{}.", binding.description)) {
+        if let Some(keys) = input.read_given(&KEYS, field, &format!("{}.", binding.description())) {
             overrides.push(KeyOverride { name: binding.name, keys });
         }
     }

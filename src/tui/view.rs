@@ -153,7 +153,8 @@ pub trait View {
     }
 }
 
-/// An action with one or two words for the footer.
+/// An action with its words in the footer, which come from [`KeyAction::hint`]. A view only words the
+/// keys that move, open and close, and those that undo their own effect at the moment.
 pub type Hint = (KeyAction, &'static str);
 
 /// Everything that a view sees.

@@ -1,5 +1,7 @@
 //! The actions that keys trigger.
 
+use crate::util::text::capitalize;
+
 /// An action that a key triggers. The table of key bindings describes each one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyAction {
@@ -93,6 +95,95 @@ pub enum KeyAction {
 }
 
 impl KeyAction {
+    /// Returns the name of its key in the footer, the help, the palette, dialogs and the manual. Two
+    /// keys for opposite directions share a name.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::Operate(KeyOperation::Up) => "scale up",
+            Self::Operate(KeyOperation::Down) => "scale down",
+            Self::Operate(KeyOperation::Detach) => "take out",
+            Self::Operate(KeyOperation::Attach) => "put back",
+            Self::Operate(KeyOperation::PowerOn) => "power on",
+            Self::Operate(KeyOperation::Reboot) => "reboot",
+            Self::Operate(KeyOperation::PowerCycle) => "power-cycle",
+            Self::Replace => "replace",
+            Self::ToggleAuto => "autoscaling",
+            Self::PauseAuto => "pause",
+            Self::Limits => "limits",
+            Self::RollBack => "roll back",
+            Self::NewRelease => "new release",
+            Self::Open => "open",
+            Self::Back => "back",
+            Self::Filter => "filter",
+            Self::Sort => "sort",
+            Self::Columns => "columns",
+            Self::Page(PageName::Overview) => "overview",
+            Self::Page(PageName::Live) => "live",
+            Self::Page(PageName::Events) => "events",
+            Self::Page(PageName::Release) => "release",
+            Self::Page(PageName::Why) => "why",
+            Self::Page(PageName::Clusters) => "clusters",
+            Self::Page(PageName::Chart) => "chart",
+            Self::Page(PageName::Droplets) => "droplets",
+            Self::NextTab | Self::PreviousTab => "tabs",
+            Self::ShorterRange | Self::LongerRange => "time range",
+            Self::Pause => "freeze",
+            Self::Refresh => "refresh",
+            Self::Copy => "copy",
+            Self::Export => "save",
+            Self::Ssh => "shell",
+            Self::Logs => "logs",
+            Self::StopLive => "stop live",
+            Self::OnlyErrors => "errors",
+            Self::LogDroplet => "droplet",
+            Self::LogSummary => "summary",
+            Self::LogLines => "enlarge",
+            Self::Up | Self::Increase => "up",
+            Self::Down | Self::Decrease => "down",
+            Self::Left => "left",
+            Self::Right => "right",
+            Self::PageUp => "page up",
+            Self::PageDown => "page down",
+            Self::First => "top",
+            Self::Last => "bottom",
+            Self::Account => "account",
+            Self::NextCluster => "next cluster",
+            Self::PreviousCluster => "previous cluster",
+            Self::Cluster(_) => "cluster",
+            Self::MoreLoad | Self::LessLoad => "traffic",
+            Self::CrashDroplet => "crash",
+            Self::BreakDroplet => "break",
+            Self::Runaway => "runaway",
+            Self::ToggleOutage => "outage",
+            Self::StallDatabase => "stall",
+            Self::FailRequests => "fail",
+            Self::Crawler => "crawler",
+            Self::Release { works: true } => "good release",
+            Self::Release { works: false } => "bad release",
+            Self::Palette => "command",
+            Self::Help => "help",
+            Self::Redraw => "redraw",
+            Self::Suspend => "suspend",
+            Self::Quit => "quit",
+            Self::QuitNow => "quit now",
+            Self::Accept => "confirm",
+            Self::SwitchButton => "other button",
+            Self::Keep => "keep",
+            Self::Withdraw => "withdraw",
+            Self::Digit(_) | Self::EraseDigit | Self::AnyDigit => "number",
+        }
+    }
+
+    /// Returns the label for the start of a row or a title.
+    pub(crate) fn title(self) -> String {
+        capitalize(self.label())
+    }
+
+    /// Returns the action with its label, for the footer.
+    pub(crate) const fn hint(self) -> (Self, &'static str) {
+        (self, self.label())
+    }
+
     /// Returns true for actions that change the cloud, and therefore open a confirmation first.
     pub fn needs_confirmation(self) -> bool {
         matches!(

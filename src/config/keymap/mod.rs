@@ -1,6 +1,6 @@
 //! Key bindings. The table in `table` is the source for key handling, the help, the footer, the
-//! command palette, the configuration and the documentation. `overrides` applies the key bindings
-//! from the configuration.
+//! command palette, the configuration and the documentation, which all call a key by
+//! [`KeyAction::label`]. `overrides` applies the key bindings from the configuration.
 
 mod action;
 mod key;
@@ -56,8 +56,8 @@ pub(crate) struct Binding {
     pub contexts: &'static [KeyContext],
     /// The heading in the help.
     pub group: &'static str,
-    /// One line for the help and the documentation.
-    pub description: &'static str,
+    /// What the help and the documentation add to the label of the action. It may be empty.
+    detail: &'static str,
     /// Whether the keys are from the configuration.
     pub is_custom: bool,
     /// The key that triggers this action, whatever is configured.
@@ -65,6 +65,12 @@ pub(crate) struct Binding {
 }
 
 impl Binding {
+    /// Returns one line for the help, the palette and the documentation.
+    pub fn description(&self) -> String {
+        let title = self.action.title();
+        if self.detail.is_empty() { title } else { format!("{title}: {}", self.detail) }
+    }
+
     /// Returns true for actions that only exist in the demo.
     pub fn is_demo(&self) -> bool {
         self.group == table::DEMO
@@ -221,7 +227,7 @@ impl Keymap {
                 text,
                 "| {} | {} | `{}` |",
                 keys.join(" "),
-                binding.description,
+                binding.description(),
                 binding.name
             );
         }

@@ -15,6 +15,26 @@ use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Hint, Target, View};
 use ratatui::widgets::Clear;
 
+/// The keys that every page has.
+struct GeneralHints {
+    back: Option<Hint>,
+    has_tabs: bool,
+}
+
+impl GeneralHints {
+    fn around(self, mut hints: Vec<Hint>) -> Vec<Hint> {
+        let has_own_way_back = hints.iter().any(|(action, _)| *action == KeyAction::Back);
+        if !has_own_way_back && let Some(back) = self.back {
+            hints.insert(0, back);
+        }
+        if self.has_tabs {
+            hints.extend([KeyAction::PreviousTab.hint(), KeyAction::NextTab.hint()]);
+        }
+        hints.push(KeyAction::Palette.hint());
+        hints
+    }
+}
+
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
         self.update_time();
@@ -38,17 +58,13 @@ impl App {
 
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
-        let mut hints =
-            self.page().map(|page| page.view.hints(&self.page_context())).unwrap_or_default();
-        let has_own_way_back = hints.iter().any(|(action, _)| *action == KeyAction::Back);
-        if !has_own_way_back && let Some(back) = self.way_back() {
-            hints.insert(0, (KeyAction::Back, back.label));
-        }
-        if self.location().tabs.len() > 1 {
-            hints.extend([(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")]);
-        }
-        hints.push((KeyAction::Palette, "command"));
-        hints
+        let own = self.page().map(|page| page.view.hints(&self.page_context()));
+        self.general_hints().around(own.unwrap_or_default())
+    }
+
+    fn general_hints(&self) -> GeneralHints {
+        let back = self.way_back().map(|back| (KeyAction::Back, back.label));
+        GeneralHints { back, has_tabs: self.location().tabs.len() > 1 }
     }
 
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
@@ -62,7 +78,7 @@ impl App {
         }
         let last = self.pages.len() - 1;
         let mut location = self.location();
-        let mut hints = self.page_hints();
+        let general_hints = self.general_hints();
         let now = self.server_time();
         let Page { tab, view, filter } = &mut self.pages[last];
         let context = self.shared.context(filter);
@@ -77,6 +93,8 @@ impl App {
             ..context
         };
         draw_page(frame, body, *tab, view.as_mut(), &context, &latest);
+        // Drawing the page may have selected a droplet, whose keys belong in the footer.
+        let mut hints = general_hints.around(view.hints(&context));
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
             // Only what is in front can be clicked. A click beside a list closes it.

@@ -52,7 +52,7 @@ pub fn draw_footer(
     invited: Option<KeyAction>,
 ) {
     let general: &[Hint] = match keys {
-        KeyContext::Page => &[(KeyAction::Help, "help"), (KeyAction::Quit, "quit")],
+        KeyContext::Page => &[KeyAction::Help.hint(), KeyAction::Quit.hint()],
         _ => &[],
     };
     let mut general = format_hints(general, keys, context);
@@ -68,12 +68,8 @@ pub fn draw_footer(
         room -= hint.line.width();
         shown.push(hint);
     }
-    // A key without a label shares that of the next key, so it must not be the last one shown.
-    if let Some((_, label)) = hints[..shown.len()].last()
-        && label.is_empty()
-    {
-        shown.pop();
-    }
+    // The label of a pair is on its second key, so the first must not be the last one shown.
+    shown.pop_if(|hint| hint.shares_next_label);
 
     shown.extend(general);
     draw_hints(frame, area, context, shown);
@@ -82,18 +78,19 @@ pub fn draw_footer(
 struct FooterHint {
     action: KeyAction,
     line: Line<'static>,
+    shares_next_label: bool,
 }
 
-/// Leaves out the actions that have no key.
+/// Leaves out the actions that have no key. Neighbours with the same label show it once.
 fn format_hints(hints: &[Hint], keys: KeyContext, context: &Context) -> Vec<FooterHint> {
+    let has_key = |(action, _): &&Hint| !context.first_key(keys, *action).is_empty();
+    let mut hints = hints.iter().filter(has_key).peekable();
     let mut formatted = Vec::new();
-    for &(action, label) in hints {
-        let key = context.first_key(keys, action);
-        if !key.is_empty() {
-            let line =
-                Line::from(key_hint(context.theme(), &key_symbol(&key, context), label).to_vec());
-            formatted.push(FooterHint { action, line });
-        }
+    while let Some(&(action, label)) = hints.next() {
+        let shares_next_label = hints.peek().is_some_and(|(_, next)| *next == label);
+        let key = key_symbol(&context.first_key(keys, action), context);
+        let spans = key_hint(context.theme(), &key, if shares_next_label { "" } else { label });
+        formatted.push(FooterHint { action, line: spans.to_vec().into(), shares_next_label });
     }
     formatted
 }
@@ -115,7 +112,7 @@ fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<Foote
     const TRAILING_SPACES: u16 = 2;
 
     let mut x = area.x;
-    for FooterHint { action, line } in hints {
+    for FooterHint { action, line, .. } in hints {
         let room = area.right().saturating_sub(x);
         let width = u16::try_from(line.width()).unwrap_or(u16::MAX);
         // The spaces after a hint need no room.

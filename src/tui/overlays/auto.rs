@@ -46,10 +46,10 @@ pub fn toggle_auto(context: &Context) -> Vec<Effect> {
 /// Returns the footer hint for the key that toggles autoscaling.
 pub fn auto_hint(cluster: &ClusterState) -> Hint {
     let label = match Autoscaling::of(cluster) {
-        _ if stops_without_asking(cluster) => "stop auto",
-        Autoscaling::Paused { .. } => "resume auto",
-        _ if other_scaler(cluster).is_some() => "pause auto",
-        _ => "start auto",
+        _ if stops_without_asking(cluster) => "stop autoscaling",
+        Autoscaling::Paused { .. } => "resume autoscaling",
+        _ if other_scaler(cluster).is_some() => "pause autoscaling",
+        _ => "start autoscaling",
     };
     (KeyAction::ToggleAuto, label)
 }
@@ -292,7 +292,7 @@ impl View for AutoDialog {
         let lines: Vec<Line> =
             self.lines(context).into_iter().map(|line| context.highlight(line)).collect();
         let size = size_for(&lines, WIDTH.min(area.width.saturating_sub(2)));
-        let title = format!("Autoscaling of {}", context.cluster.spec.name);
+        let title = format!("{} of {}", KeyAction::ToggleAuto.title(), context.cluster.spec.name);
         let border = boxed_panel(context.theme(), title.bold());
         let [text, row] = draw_frame(frame, area, context, border, size);
         scrolled_text(frame, text, context, &lines, &mut self.scroll);

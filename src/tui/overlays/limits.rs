@@ -176,8 +176,8 @@ impl View for LimitsDialog {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let area = overlay_area(frame, context, area, SIZE);
-        let block =
-            boxed_panel(theme, "Other limits for a while".bold()).padding(Padding::new(1, 1, 1, 0));
+        let block = boxed_panel(theme, format!("{} for a while", KeyAction::Limits.title()).bold())
+            .padding(Padding::new(1, 1, 1, 0));
         let inner = block.inner(area);
         frame.render_widget(block, area);
 

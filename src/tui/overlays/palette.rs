@@ -18,8 +18,6 @@ use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
 use crate::util::amount::plural;
 
-const TURN_OFF: &str = "Turn autoscaling off here";
-
 /// Returns true for actions that can be used here.
 pub fn is_available(binding: &Binding, context: &Context) -> bool {
     let is_configured = context.cluster.group.is_none() || !binding.action.needs_configuration();
@@ -54,15 +52,15 @@ pub fn palette(context: &Context) -> List {
         entries.push(ListEntry::new(label, detail, move || vec![Effect::SelectCluster(index)]));
     }
 
-    List::new("Commands", entries).with_filter().with_parser(parse_typed)
+    List::new(KeyAction::Palette.title(), entries).with_filter().with_parser(parse_typed)
 }
 
 /// Returns the label of a binding. A key that stops autoscaling at once says only that.
-fn describe_binding(binding: &Binding, context: &Context) -> &'static str {
+fn describe_binding(binding: &Binding, context: &Context) -> String {
     if binding.action == KeyAction::ToggleAuto && stops_without_asking(context.cluster) {
-        return TURN_OFF;
+        return format!("{}: turn it off here", binding.action.title());
     }
-    binding.description
+    binding.description()
 }
 
 fn risk_of(binding: &Binding) -> Risk {
@@ -176,7 +174,7 @@ fn key_entry(action: KeyAction, line: &str, context: &Context) -> Option<ListEnt
         return None;
     }
 
-    Some(ListEntry::new(binding.description, keymap.format_keys(binding), move || {
+    Some(ListEntry::new(binding.description(), keymap.format_keys(binding), move || {
         if Tab::opened_by(action).is_some() {
             // The key of a tab would close that tab if it were open.
             vec![Effect::Home, Effect::Press(action)]

@@ -126,7 +126,8 @@ impl SnapshotList {
             entries.push(release_entry(&label, "", deployment, &cluster));
         }
 
-        let list = List::new("Release a snapshot", entries).with_filter().select(first_usable);
+        let list =
+            List::new(KeyAction::NewRelease.title(), entries).with_filter().select(first_usable);
         Self { snapshots: snapshots(context), list }
     }
 }

@@ -67,11 +67,11 @@ impl View for LargeChart {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Down, "next metric"),
-            (KeyAction::Left, ""),
+            (KeyAction::Left, "cursor"),
             (KeyAction::Right, "cursor"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "time range"),
-            (KeyAction::Export, "save"),
+            KeyAction::ShorterRange.hint(),
+            KeyAction::LongerRange.hint(),
+            KeyAction::Export.hint(),
         ]
     }
 

@@ -5,8 +5,8 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 
 use super::droplet::{DropletPage, best_copyable_text};
-use crate::config::keymap::KeyAction;
-use crate::model::cluster::DropletId;
+use crate::config::keymap::{KeyAction, KeyOperation};
+use crate::model::cluster::{DropletId, Role, Stage};
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
@@ -78,15 +78,38 @@ impl DropletList {
     }
 }
 
+/// Returns the keys that can change a droplet in its stage. Their dialogs check everything else.
+pub fn droplet_hints(id: Option<DropletId>, context: &Context) -> Vec<Hint> {
+    use KeyOperation::{Attach, Detach, PowerOn, Reboot};
+
+    let Some(member) = id.and_then(|id| context.member(id)) else { return Vec::new() };
+    let stage = member.stage();
+    if context.cluster.group.is_some() || member.role == Role::Guest || !stage.is_settled() {
+        return Vec::new();
+    }
+
+    let operations: &[KeyOperation] = match stage {
+        Stage::Off => &[PowerOn],
+        _ if !context.cluster.spec.has_load_balancer() => &[Reboot],
+        Stage::InService => &[Detach, Reboot],
+        _ => &[Attach, Reboot],
+    };
+    let mut hints: Vec<Hint> = operations.iter().map(|it| KeyAction::Operate(*it).hint()).collect();
+    if member.role == Role::Clone {
+        hints.push((KeyAction::Replace, context.replace_verb(member.droplet.id)));
+    }
+    hints
+}
+
 impl View for DropletList {
-    fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![
-            (KeyAction::Open, "details"),
-            (KeyAction::Filter, "filter"),
-            (KeyAction::Sort, "sort"),
-            (KeyAction::Ssh, "ssh"),
-            (KeyAction::Logs, "logs"),
-        ]
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        let mut hints = vec![(KeyAction::Open, "details")];
+        hints.extend(
+            [KeyAction::Filter, KeyAction::Sort, KeyAction::Ssh, KeyAction::Logs]
+                .map(KeyAction::hint),
+        );
+        hints.extend(droplet_hints(self.droplet(), context));
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

@@ -33,7 +33,7 @@ impl View for FinalLogsPage {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![(KeyAction::Up, ""), (KeyAction::Down, "scroll"), (KeyAction::Export, "save")]
+        vec![(KeyAction::Up, "scroll"), (KeyAction::Down, "scroll"), KeyAction::Export.hint()]
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {

@@ -7,7 +7,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
 
 use super::chart::{LargeChart, first_metric};
-use super::droplets::DropletList;
+use super::droplets::{DropletList, droplet_hints};
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyOperation, PageName};
 use crate::control::worker::{Event, EventKind};
@@ -39,6 +39,24 @@ const MIN_HEIGHT_WITH_PANELS: u16 = 44;
 
 /// The minimum number of rows that the droplet panels leave for the events.
 const BELOW_PANELS: u16 = 9;
+
+const SCALING_KEYS: [KeyAction; 2] =
+    [KeyAction::Operate(KeyOperation::Up), KeyAction::Operate(KeyOperation::Down)];
+
+const RARER_DEMO_KEYS: [KeyAction; 3] = [
+    KeyAction::CrashDroplet,
+    KeyAction::Release { works: true },
+    KeyAction::Release { works: false },
+];
+
+const VIEW_KEYS: [KeyAction; 6] = [
+    KeyAction::Page(PageName::Clusters),
+    KeyAction::Account,
+    KeyAction::Page(PageName::Droplets),
+    KeyAction::Page(PageName::Chart),
+    KeyAction::ShorterRange,
+    KeyAction::LongerRange,
+];
 
 pub struct Overview {
     droplets: DropletList,
@@ -154,25 +172,24 @@ impl View for Overview {
             return enlarged.hints(context);
         }
 
-        let hints = [
-            (KeyAction::Operate(KeyOperation::Up), "scale up"),
-            (KeyAction::Operate(KeyOperation::Down), "scale down"),
-            auto_hint(context.cluster),
-            (KeyAction::MoreLoad, ""),
-            (KeyAction::LessLoad, "traffic"),
-            (KeyAction::FailRequests, "fail"),
-            (KeyAction::CrashDroplet, "crash"),
-            (KeyAction::Release { works: true }, ""),
-            (KeyAction::Release { works: false }, "release good, bad"),
-            (KeyAction::Open, "details"),
-            (KeyAction::Page(PageName::Clusters), "clusters"),
-            (KeyAction::Account, "account"),
-            (KeyAction::Page(PageName::Droplets), "droplets"),
-            (KeyAction::Page(PageName::Chart), "chart"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "time range"),
-        ];
-        hints.into_iter().filter(|(action, _)| is_useful(*action, context)).collect()
+        let mut hints = SCALING_KEYS.map(KeyAction::hint).to_vec();
+        hints.extend(
+            [KeyAction::MoreLoad, KeyAction::LessLoad, KeyAction::FailRequests]
+                .map(KeyAction::hint),
+        );
+        hints.push(auto_hint(context.cluster));
+
+        let mut of_droplet = droplet_hints(self.droplet(), context);
+        of_droplet.push(KeyAction::Ssh.hint());
+        let mut others = RARER_DEMO_KEYS.map(KeyAction::hint).to_vec();
+        others.push((KeyAction::Open, "details"));
+        others.extend(VIEW_KEYS.map(KeyAction::hint));
+
+        // A cursor that the user has never moved says nothing about what they want to do.
+        let is_chosen = self.selection().is_some();
+        hints.extend(if is_chosen { [of_droplet, others] } else { [others, of_droplet] }.concat());
+        hints.retain(|(action, _)| is_useful(*action, context));
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

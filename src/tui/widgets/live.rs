@@ -243,9 +243,9 @@ pub fn time_hints(context: &Context) -> &'static [Hint] {
         None => &[],
         Some(_) if context.is_paused => &[
             (KeyAction::Pause, "follow"),
-            (KeyAction::Left, ""),
+            (KeyAction::Left, "step"),
             (KeyAction::Right, "step"),
-            (KeyAction::PageUp, ""),
+            (KeyAction::PageUp, "minute"),
             (KeyAction::PageDown, "minute"),
         ],
         Some(_) => &[(KeyAction::Left, "earlier")],

@@ -112,8 +112,8 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("history", "╭ Events"),
         ("deploy", "Take a new snapshot of web-base"),
         ("rollback", "There is no release to roll back"),
-        ("limits", "Other limits for a while"),
-        ("scale up", "Scale web"),
+        ("limits", "Limits for a while"),
+        ("scale up", "Scale up: web"),
         ("scale 4", "has 4 droplets already"),
         ("resume", "is not paused"),
         ("chart", "Overview › Chart"),
@@ -223,10 +223,10 @@ fn the_help_starts_with_the_keys_of_the_page_and_leads_to_all_keys() {
     screen.keys("e?");
     screen.expect("This page");
     screen.expect("N     New release");
-    screen.expect_absent("Show the overview");
+    screen.expect_absent("i          Overview");
     screen.press(KeyCode::Down);
     screen.expect("All keys");
-    screen.expect("i          Show the overview");
+    screen.expect("i          Overview");
 }
 
 #[test]
@@ -293,5 +293,5 @@ fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
         let is_change = |task: &Task| matches!(task, Task::Send(_) | Task::Suspend);
         assert!(!tasks.iter().any(is_change), "{text}: {tasks:?}");
     }
-    typed(Fixture::new(4).demo(), "fai").expect("Fail the droplet's requests");
+    typed(Fixture::new(4).demo(), "fai").expect("Fail: make the droplet's requests fail");
 }

@@ -72,7 +72,7 @@ fn a_text_field_takes_a_thousand_characters_and_says_when_it_leaves_one_out() {
 fn commands_are_found_by_their_words_and_do_what_their_keys_do() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(":add dro");
-    screen.expect("Add a droplet");
+    screen.expect("Scale up: add a droplet");
     assert!(screen.press(KeyCode::Enter).is_empty());
     screen.expect("[ Cancel ]");
     assert_eq!(screen.keys("y"), [up_to(4)]);

@@ -116,7 +116,7 @@ fn a_number_beyond_a_limit_names_it_and_leads_to_the_limits() {
     screen.expect("stops at 9");
     screen.expect("To change the limits, press L");
     screen.keys("L");
-    screen.expect("Other limits for a while");
+    screen.expect("Limits for a while");
 }
 
 #[test]

@@ -85,7 +85,7 @@ impl Help {
                 group = binding.group;
                 heading(&mut lines, group);
             }
-            lines.push(row(context, &keys, KEY_WIDTH, binding.description));
+            lines.push(row(context, &keys, KEY_WIDTH, binding.description()));
         }
 
         if context.options.mouse {
@@ -119,7 +119,7 @@ fn summary_panel(context: &Context) -> Block<'static> {
     let down_key = context.first_key(KeyContext::List, KeyAction::Down);
     let more = format!(" {down_key}: all keys and symbols ");
 
-    boxed_panel(theme, "Help".bold())
+    boxed_panel(theme, KeyAction::Help.title().bold())
         .title(note(Span::styled(palette, theme.label)))
         .title_bottom(Line::styled(more, theme.label))
 }

@@ -9,70 +9,70 @@ use crate::tui::overlays::palette::is_available;
 use crate::tui::view::{Context, Hint};
 use crate::util::text::capitalize;
 
-/// A title, and its rows: an action, and at most 17 characters for it.
-type Section = (&'static str, &'static [Hint]);
+/// A title, and the actions below it.
+type Section = (&'static str, &'static [KeyAction]);
 
 const SECTIONS: [Section; 6] = [
     (
         "Scale",
         &[
-            (KeyAction::Operate(KeyOperation::Up), "Add a droplet"),
-            (KeyAction::Operate(KeyOperation::Down), "Remove one"),
-            (KeyAction::ToggleAuto, "Autoscaling"),
-            (KeyAction::Limits, "Temporary limits"),
+            KeyAction::Operate(KeyOperation::Up),
+            KeyAction::Operate(KeyOperation::Down),
+            KeyAction::ToggleAuto,
+            KeyAction::Limits,
         ],
     ),
-    ("Release", &[(KeyAction::NewRelease, "New release"), (KeyAction::RollBack, "Roll back")]),
+    ("Release", &[KeyAction::NewRelease, KeyAction::RollBack]),
     (
         "The selected droplet",
         &[
-            (KeyAction::Ssh, "Shell"),
-            (KeyAction::Operate(KeyOperation::Reboot), "Reboot"),
-            (KeyAction::Replace, "Replace"),
-            (KeyAction::Operate(KeyOperation::Detach), "Take out"),
-            (KeyAction::Operate(KeyOperation::Attach), "Put back"),
-            (KeyAction::Operate(KeyOperation::PowerOn), "Power on"),
+            KeyAction::Ssh,
+            KeyAction::Operate(KeyOperation::Reboot),
+            KeyAction::Replace,
+            KeyAction::Operate(KeyOperation::Detach),
+            KeyAction::Operate(KeyOperation::Attach),
+            KeyAction::Operate(KeyOperation::PowerOn),
         ],
     ),
     (
         "Go to",
         &[
-            (KeyAction::PreviousTab, "Previous tab"),
-            (KeyAction::NextTab, "Next tab"),
-            (KeyAction::Page(PageName::Live), "Live"),
-            (KeyAction::Logs, "Logs"),
-            (KeyAction::Page(PageName::Events), "Events"),
-            (KeyAction::Page(PageName::Release), "Release"),
-            (KeyAction::Page(PageName::Why), "Why"),
-            (KeyAction::Page(PageName::Clusters), "Clusters"),
-            (KeyAction::Account, "The account"),
-            (KeyAction::Back, "Back"),
+            KeyAction::PreviousTab,
+            KeyAction::NextTab,
+            KeyAction::Page(PageName::Live),
+            KeyAction::Logs,
+            KeyAction::Page(PageName::Events),
+            KeyAction::Page(PageName::Release),
+            KeyAction::Page(PageName::Why),
+            KeyAction::Page(PageName::Clusters),
+            KeyAction::Account,
+            KeyAction::Back,
         ],
     ),
     (
         "Demo",
         &[
-            (KeyAction::MoreLoad, "More traffic"),
-            (KeyAction::LessLoad, "Less traffic"),
-            (KeyAction::FailRequests, "Failing requests"),
-            (KeyAction::CrashDroplet, "Crashed droplet"),
-            (KeyAction::BreakDroplet, "Broken app"),
-            (KeyAction::Runaway, "Runaway process"),
-            (KeyAction::Crawler, "Crawler"),
-            (KeyAction::StallDatabase, "Stalled database"),
-            (KeyAction::ToggleOutage, "API outage"),
-            (KeyAction::Release { works: true }, "Good release"),
-            (KeyAction::Release { works: false }, "Bad release"),
+            KeyAction::MoreLoad,
+            KeyAction::LessLoad,
+            KeyAction::FailRequests,
+            KeyAction::CrashDroplet,
+            KeyAction::BreakDroplet,
+            KeyAction::Runaway,
+            KeyAction::Crawler,
+            KeyAction::StallDatabase,
+            KeyAction::ToggleOutage,
+            KeyAction::Release { works: true },
+            KeyAction::Release { works: false },
         ],
     ),
     (
         "dropscale",
         &[
-            (KeyAction::Palette, "Command"),
-            (KeyAction::Filter, "Filter"),
-            (KeyAction::Pause, "Freeze the screen"),
-            (KeyAction::Refresh, "Refresh"),
-            (KeyAction::Quit, "Quit"),
+            KeyAction::Palette,
+            KeyAction::Filter,
+            KeyAction::Pause,
+            KeyAction::Refresh,
+            KeyAction::Quit,
         ],
     ),
 ];
@@ -84,10 +84,10 @@ const KEY_WIDTH: usize = 5;
 pub fn sections(context: &Context, hints: &[Hint]) -> Vec<Vec<Line<'static>>> {
     let mut sections = Vec::new();
     add_section(&mut sections, "This page", page_rows(context, hints));
-    for (title, rows) in SECTIONS {
-        let available = rows.iter().filter(|(action, _)| has_effect(*action, context));
-        let rows = available.filter_map(|(action, label)| key_row(context, &[*action], label));
-        add_section(&mut sections, title, rows.collect());
+    for (title, actions) in SECTIONS {
+        let available = actions.iter().filter(|action| has_effect(**action, context));
+        let hints: Vec<Hint> = available.map(|action| action.hint()).collect();
+        add_section(&mut sections, title, key_rows(context, &hints));
     }
     sections
 }
@@ -106,20 +106,10 @@ fn add_section(
 /// Returns the keys of the page that no general section lists.
 fn page_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
     let is_listed = |action: KeyAction| {
-        let mut general = SECTIONS.iter().flat_map(|(_, rows)| *rows);
-        general.any(|(other, _)| *other == action) && has_effect(action, context)
+        SECTIONS.iter().any(|(_, actions)| actions.contains(&action)) && has_effect(action, context)
     };
-
-    let mut rows = Vec::new();
-    // A key without a label shares the label of the next key.
-    for group in hints.split_inclusive(|(_, label)| !label.is_empty()) {
-        let Some((_, label)) = group.last() else { continue };
-        let actions: Vec<KeyAction> = group.iter().map(|(action, _)| *action).collect();
-        if !is_listed(actions[0]) {
-            rows.extend(key_row(context, &actions, label));
-        }
-    }
-    rows
+    let others: Vec<Hint> = hints.iter().copied().filter(|hint| !is_listed(hint.0)).collect();
+    key_rows(context, &others)
 }
 
 fn has_effect(action: KeyAction, context: &Context) -> bool {
@@ -127,14 +117,17 @@ fn has_effect(action: KeyAction, context: &Context) -> bool {
     bindings.iter().any(|binding| binding.action == action && is_available(binding, context))
 }
 
-/// Returns `None` if none of the actions has a key.
-fn key_row(context: &Context, actions: &[KeyAction], label: &str) -> Option<Line<'static>> {
-    let keys: Vec<String> =
-        actions.iter().map(|action| context.first_key(KeyContext::Page, *action)).collect();
-    if keys.iter().all(String::is_empty) {
-        return None;
+/// Returns a row for each label that has a key. Neighbours with the same label share a row.
+fn key_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
+    let mut rows = Vec::new();
+    for group in hints.chunk_by(|(_, label), (_, next)| label == next) {
+        let keys: Vec<String> =
+            group.iter().map(|(action, _)| context.first_key(KeyContext::Page, *action)).collect();
+        if keys.iter().any(|key| !key.is_empty()) {
+            rows.push(row(context, &keys.join(" "), KEY_WIDTH, capitalize(group[0].1)));
+        }
     }
-    Some(row(context, &keys.join(" "), KEY_WIDTH, capitalize(label)))
+    rows
 }
 
 /// Fills columns of about the same height, and splits no section.

@@ -6,6 +6,7 @@ mod keep;
 mod proposal;
 mod text;
 
+use std::cmp::Ordering;
 use std::mem;
 use std::time::Instant;
 
@@ -292,14 +293,14 @@ impl View for ResizeDialog {
         if self.drawn.as_ref().is_some_and(|drawn| drawn.has_more_text) {
             hints.push((KeyAction::PageDown, "scroll"));
         }
-        hints.extend([(MORE, "more"), (FEWER, "fewer"), (KeyAction::AnyDigit, "number")]);
+        hints.extend([MORE, FEWER, KeyAction::AnyDigit].map(KeyAction::hint));
         if proposal.start.waiting.is_some() && proposal.consent() != Consent::Withdrawal {
-            hints.push((KeyAction::Withdraw, "withdraw"));
+            hints.push(KeyAction::Withdraw.hint());
         }
         if matches!(proposal.keep, Keep::Possible(_)) {
-            hints.push((KeyAction::Keep, "keep"));
+            hints.push(KeyAction::Keep.hint());
         }
-        hints.push((KeyAction::Limits, "limits"));
+        hints.push(KeyAction::Limits.hint());
         hints
     }
 
@@ -359,7 +360,7 @@ impl View for ResizeDialog {
         let (width, height) = size_for(&lines, width.min(area.width));
         let height = height.max(min_height).min(area.height);
         let [body, buttons] =
-            draw_frame(frame, area, context, border(text, context), (width, height));
+            draw_frame(frame, area, context, border(proposal, text, context), (width, height));
         let total = scrolled_text(frame, body, context, &lines, &mut self.scroll);
 
         let button = proposal.and_then(Proposal::button);
@@ -394,12 +395,17 @@ fn explain_confirmation(label: &str, context: &Context) -> String {
     }
 }
 
-fn border(text: Option<&Text>, context: &Context) -> Block<'static> {
+fn border(proposal: Option<&Proposal>, text: Option<&Text>, context: &Context) -> Block<'static> {
     let theme = context.theme();
     let cluster = context.cluster;
     let limits = format!("{} to {} allowed", cluster.policy.min, cluster.policy.max);
     let style = if text.is_some_and(Text::is_dangerous) { theme.error } else { theme.label };
-    boxed_panel(theme, format!("Scale {}", cluster.spec.name).bold())
+    let action = match proposal.map(|proposal| proposal.number.cmp(&proposal.start.count)) {
+        Some(Ordering::Greater) => MORE.title(),
+        Some(Ordering::Less) => FEWER.title(),
+        Some(Ordering::Equal) | None => "Scale".to_owned(),
+    };
+    boxed_panel(theme, format!("{action}: {}", cluster.spec.name).bold())
         .title(note(Span::styled(limits, theme.label)))
         .border_style(style)
 }

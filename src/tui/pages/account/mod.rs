@@ -197,12 +197,12 @@ impl View for AccountPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Open, "open"),
-            (KeyAction::Page(PageName::Live), "live"),
-            (KeyAction::Logs, "logs"),
-            (KeyAction::Ssh, "ssh"),
-            (KeyAction::Filter, "filter"),
-            (KeyAction::Sort, "sort"),
-            (KeyAction::Left, ""),
+            KeyAction::Page(PageName::Live).hint(),
+            KeyAction::Logs.hint(),
+            KeyAction::Ssh.hint(),
+            KeyAction::Filter.hint(),
+            KeyAction::Sort.hint(),
+            (KeyAction::Left, "fold"),
             (KeyAction::Right, "fold"),
         ]
     }

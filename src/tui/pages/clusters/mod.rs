@@ -69,12 +69,12 @@ impl View for ClustersPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Open, "open"),
-            (KeyAction::Operate(KeyOperation::Up), ""),
-            (KeyAction::Operate(KeyOperation::Down), "scale"),
-            (KeyAction::ToggleAuto, "auto"),
-            (KeyAction::Page(PageName::Live), "live"),
-            (KeyAction::Logs, "logs"),
-            (KeyAction::Export, "save"),
+            KeyAction::Operate(KeyOperation::Up).hint(),
+            KeyAction::Operate(KeyOperation::Down).hint(),
+            KeyAction::ToggleAuto.hint(),
+            KeyAction::Page(PageName::Live).hint(),
+            KeyAction::Logs.hint(),
+            KeyAction::Export.hint(),
         ]
     }
 

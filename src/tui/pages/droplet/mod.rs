@@ -8,9 +8,9 @@ use ratatui::style::Stylize;
 use ratatui::text::Line;
 use serde_json::json;
 
+use super::droplets::droplet_hints;
 use super::logs::LogTail;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
-use crate::control::scaling::Change;
 use crate::io::live::{Gauge, LiveSample};
 use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{Advice, DropletId, Member, Metric};
@@ -25,15 +25,6 @@ use crate::tui::widgets::{
     scrolled_text, value,
 };
 use crate::util::text::clean;
-
-/// The operations that the footer offers while they are possible.
-const HINTED_OPERATIONS: [KeyOperation; 5] = [
-    KeyOperation::Down,
-    KeyOperation::Detach,
-    KeyOperation::Attach,
-    KeyOperation::PowerOn,
-    KeyOperation::Reboot,
-];
 
 /// From this width on, the charts are beside the properties.
 const WIDE: u16 = 76;
@@ -126,11 +117,6 @@ impl DropletPage {
         lines
     }
 
-    fn is_possible(&self, change: &Change, context: &Context) -> bool {
-        change.droplet() == Some(self.id)
-            && matches!(context.cluster.plan_change(change), Some(Ok(_)))
-    }
-
     /// Returns true if a key switches between the API's samples and the live ones, which count as
     /// the shortest period.
     fn switches_source(&self, action: KeyAction, context: &Context) -> bool {
@@ -206,23 +192,18 @@ impl View for DropletPage {
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let mut hints = vec![(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")];
+        let mut hints = vec![KeyAction::Ssh.hint(), KeyAction::Logs.hint()];
         hints.extend(time_hints(context));
-        for operation in HINTED_OPERATIONS {
-            if let Some(change) = operation.change(Some(self.id))
-                && self.is_possible(&change, context)
-            {
-                hints.push((KeyAction::Operate(operation), change.kind().words().button));
-            }
-        }
-        let situation = context.cluster.situation();
-        if situation.is_some_and(|it| it.plan_replacement_in_turn(self.id).is_ok()) {
-            hints.push((KeyAction::Replace, context.replace_verb(self.id)));
+        let changes = droplet_hints(Some(self.id), context);
+        let is_clone = changes.iter().any(|(action, _)| *action == KeyAction::Replace);
+        hints.extend(changes);
+        if is_clone {
+            hints.push(KeyAction::Operate(KeyOperation::Down).hint());
         }
         hints.extend([
-            (KeyAction::Copy, "copy"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "time range"),
+            KeyAction::Copy.hint(),
+            KeyAction::ShorterRange.hint(),
+            KeyAction::LongerRange.hint(),
         ]);
         hints
     }

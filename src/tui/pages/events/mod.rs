@@ -433,17 +433,17 @@ impl View for EventsPage {
         let droplet = self.kept_droplet(context).or(self.log_scope(context).droplet);
         let has_final_logs = droplet.is_some_and(|id| context.final_logs(id).is_some());
         let mut hints = vec![
-            (KeyAction::Logs, if has_final_logs { "final logs" } else { "logs" }),
+            (KeyAction::Logs, if has_final_logs { "final logs" } else { KeyAction::Logs.label() }),
             (KeyAction::Open, "details"),
             (KeyAction::Left, "earlier"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "zoom"),
-            (KeyAction::Export, "save"),
-            (KeyAction::Filter, "filter"),
-            (KeyAction::Copy, "copy"),
+            KeyAction::ShorterRange.hint(),
+            KeyAction::LongerRange.hint(),
+            KeyAction::Export.hint(),
+            KeyAction::Filter.hint(),
+            KeyAction::Copy.hint(),
         ];
         if self.play(context).is_some() {
-            hints.insert(0, (KeyAction::Page(PageName::Live), "replay"));
+            hints.insert(0, (KeyAction::Page(PageName::Live), "replay live"));
         }
         hints
     }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
-use super::droplets::DropletList;
+use super::droplets::{DropletList, droplet_hints};
 use crate::config::keymap::KeyAction;
 use crate::io::live::Gauge;
 use crate::model::cluster::DropletId;
@@ -68,7 +68,7 @@ impl LivePage {
 
     fn time_hints(&self, context: &Context) -> Vec<Hint> {
         if !context.is_paused {
-            return vec![time_bar::REWIND];
+            return vec![KeyAction::Pause.hint()];
         }
         if self.is_in_grid(context) {
             return vec![(KeyAction::Pause, "follow"), (KeyAction::Up, "time bar")];
@@ -84,17 +84,18 @@ impl View for LivePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let mut hints = self.time_hints(context);
         if context.state.demo {
-            hints.push((KeyAction::Runaway, "runaway"));
+            hints.push(KeyAction::Runaway.hint());
         }
         hints.extend([
             (KeyAction::Open, "details"),
-            (KeyAction::Ssh, "ssh"),
-            (KeyAction::Logs, "logs"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "zoom"),
-            (KeyAction::Filter, "filter"),
-            (KeyAction::Sort, "sort"),
+            KeyAction::Ssh.hint(),
+            KeyAction::Logs.hint(),
+            KeyAction::ShorterRange.hint(),
+            KeyAction::LongerRange.hint(),
+            KeyAction::Filter.hint(),
+            KeyAction::Sort.hint(),
         ]);
+        hints.extend(droplet_hints(self.droplet(), context));
         hints
     }
 

@@ -9,10 +9,8 @@ use ratatui::text::{Line, Span};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;
-use crate::tui::view::{Context, Hint, Target};
+use crate::tui::view::{Context, Target};
 use crate::tui::widgets::key_hint;
-
-pub const REWIND: Hint = (KeyAction::Pause, "rewind");
 
 /// Draws the bar, once there is a sample to go back to.
 pub fn draw(frame: &mut Frame, area: Rect, context: &Context, has_focus: bool) {
@@ -31,7 +29,7 @@ pub fn draw(frame: &mut Frame, area: Rect, context: &Context, has_focus: bool) {
 /// Returns the bar without times, which would cost bytes every second.
 fn following(context: &Context, width: usize) -> Line<'static> {
     let theme = context.theme();
-    let (action, label) = REWIND;
+    let (action, label) = KeyAction::Pause.hint();
     let key = context.first_key(KeyContext::Page, action);
     let mut line = Line::default();
     if !key.is_empty() {

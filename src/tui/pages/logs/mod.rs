@@ -223,12 +223,12 @@ impl LogsPage {
         let mut hints = vec![(KeyAction::Open, "only this")];
         let is_on_droplet = self.droplet().is_some();
         if is_on_droplet {
-            hints.push((KeyAction::Operate(KeyOperation::Detach), "take out"));
+            hints.push(KeyAction::Operate(KeyOperation::Detach).hint());
         }
-        hints.extend([(KeyAction::Left, ""), (KeyAction::Right, "panel")]);
-        hints.push((KeyAction::LogSummary, "lines"));
+        hints.extend([(KeyAction::Left, "panel"), (KeyAction::Right, "panel")]);
+        hints.push(KeyAction::LogSummary.hint());
         if is_on_droplet {
-            hints.extend([(KeyAction::Replace, "replace"), (KeyAction::Ssh, "ssh")]);
+            hints.extend([KeyAction::Replace.hint(), KeyAction::Ssh.hint()]);
         }
         hints
     }
@@ -237,23 +237,27 @@ impl LogsPage {
         let follow = match (self.scope.moment, &self.selection) {
             (Some(_), _) => (KeyAction::Last, "follow"),
             (None, Some(_)) => (KeyAction::Pause, "follow"),
-            (None, None) => (KeyAction::Pause, "freeze"),
+            (None, None) => KeyAction::Pause.hint(),
         };
         let mut hints = vec![
-            (KeyAction::Filter, "filter"),
+            KeyAction::Filter.hint(),
             (
                 KeyAction::OnlyErrors,
-                if self.scope.has_only_errors { "all lines" } else { "errors" },
+                if self.scope.has_only_errors {
+                    "all lines"
+                } else {
+                    KeyAction::OnlyErrors.label()
+                },
             ),
-            (KeyAction::LogDroplet, "droplet"),
+            KeyAction::LogDroplet.hint(),
             follow,
             (KeyAction::Open, "details"),
             (KeyAction::Left, "earlier"),
-            (KeyAction::Ssh, "ssh"),
+            KeyAction::Ssh.hint(),
         ];
         if self.buffer.all().len() > 0 {
-            let zoom = if self.is_enlarged { "shrink" } else { "enlarge" };
-            hints.splice(..0, [(KeyAction::LogSummary, "summary"), (KeyAction::LogLines, zoom)]);
+            let zoom = if self.is_enlarged { "shrink" } else { KeyAction::LogLines.label() };
+            hints.splice(..0, [KeyAction::LogSummary.hint(), (KeyAction::LogLines, zoom)]);
         }
         hints
     }
@@ -326,7 +330,7 @@ impl LogsPage {
                 errors.get(&droplet.id).map(|count| plural(*count, "error")).unwrap_or_default();
             entries.push(self.droplet_entry(&droplet.name, &detail, Some(droplet.id)));
         }
-        List::new("Logs of", entries).with_filter()
+        List::new(KeyAction::LogDroplet.title(), entries).with_filter()
     }
 
     fn droplet_entry(&self, label: &str, detail: &str, droplet: Option<DropletId>) -> ListEntry {

@@ -453,10 +453,10 @@ impl View for ReleasePage {
             return Vec::new();
         }
 
-        let mut hints = vec![(KeyAction::NewRelease, "new release")];
+        let mut hints = vec![KeyAction::NewRelease.hint()];
         let rollback = context.cluster.observation().and_then(Deployment::undo);
         if rollback.is_some() || context.cluster.awaited_snapshot().is_some() {
-            hints.push((KeyAction::RollBack, "roll back"));
+            hints.push(KeyAction::RollBack.hint());
         }
         hints
     }

@@ -207,15 +207,15 @@ impl WhyPage {
 impl View for WhyPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         vec![
-            (KeyAction::Limits, "limits"),
+            KeyAction::Limits.hint(),
             auto_hint(context.cluster),
-            (KeyAction::Up, ""),
+            (KeyAction::Up, "scroll"),
             (KeyAction::Down, "scroll"),
-            (KeyAction::Left, ""),
+            (KeyAction::Left, "cursor"),
             (KeyAction::Right, "cursor"),
-            (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "time range"),
-            (KeyAction::Export, "save"),
+            KeyAction::ShorterRange.hint(),
+            KeyAction::LongerRange.hint(),
+            KeyAction::Export.hint(),
         ]
     }
 

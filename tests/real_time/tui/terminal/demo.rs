@@ -153,7 +153,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
     pty.keys("\x1bOQ");
     pty.expect("Add (y)");
     pty.keys("n?");
-    pty.expect("f2    Add a droplet");
+    pty.expect("f2    Scale up");
     pty.keys("\x03");
     assert_eq!(pty.wait_for_end(), 0);
 }
@@ -166,7 +166,7 @@ fn the_plainest_terminal_gets_ascii_in_bold_and_reverse() {
     pty.keys("u");
     pty.expect("Cancel");
     pty.keys("n?");
-    pty.expect("Add a droplet");
+    pty.expect("Scale up");
     pty.keys("\x03");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();

@@ -249,7 +249,7 @@ fn a_word_removes_no_clone_until_the_dialog_is_answered() {
 fn commands_are_found_by_their_names() {
     let (mut pty, journal) = start(Role::Calm);
     pty.keys(":");
-    pty.expect("Commands");
+    pty.expect("Command");
     pty.keys("range 12h");
     pty.expect("Show the last 12h");
     pty.keys("\r");
