@@ -101,7 +101,7 @@ fn lost_droplets_are_the_cause_and_not_the_load() {
         with(|all| all[2].health = Health::Unhealthy),
         "3 → 4: web002 failed, CPU would be 77%"
     );
-    assert_eq!(with(|all| all[2].attached = false), "3 → 4: web002 is detached, CPU would be 77%");
+    assert_eq!(with(|all| all[2].attached = false), "3 → 4: web002 is out, CPU would be 77%");
     assert_eq!(
         with(|all| all.truncate(3)),
         "3 → 4: the load of 4 droplets is now on 3, CPU would be 77%"

@@ -64,7 +64,7 @@ impl Phase {
             Self::Boot => Some(("booted", "booting")),
             Self::Attach => Some(("joined", "joining")),
             Self::Health => Some(("healthy", "checking health")),
-            Self::Detach => Some(("detached", "detaching")),
+            Self::Detach => Some(("taken out", "taking out")),
             Self::Drain => Some(("drained", "draining")),
             Self::Shutdown => Some(("stopped", "stopping")),
             Self::Delete => Some(("deleted", "deleting")),
@@ -237,7 +237,7 @@ impl OperationState {
     /// Describes a phase in a few words. Some phases mean something else outside of scaling.
     pub(crate) fn describe(&self, phase: Phase) -> &'static str {
         match phase {
-            Phase::Mark if self.kind == Kind::Detach => "marking as detached",
+            Phase::Mark if self.kind == Kind::Detach => "marking as taken out",
             Phase::Mark if self.kind == Kind::Deploy || self.names().is_empty() => {
                 "recording the release"
             }

@@ -100,7 +100,6 @@ impl OperationState {
     fn words_of(&self, phase: Phase) -> Option<(&'static str, &'static str)> {
         match (self.kind, phase) {
             (Kind::Attach, Phase::Attach) => Some(("put back", "putting back")),
-            (Kind::Detach, Phase::Detach) => Some(("taken out", "taking out")),
             _ => phase.words(),
         }
     }
@@ -282,11 +281,11 @@ mod tests {
         assert_eq!(row(reboot, &[Boot], done()), "✓ booted");
         assert_eq!(
             row(reboot, &[Detach, Drain, Boot, Cleanup, Attach, Cleanup], failed()),
-            "✓ detached ✓ drained ✗ booting ○ joined ○ healthy"
+            "✓ taken out ✓ drained ✗ booting ○ joined ○ healthy"
         );
         assert_eq!(
             row(reboot, &[Detach, Drain, Boot, Attach, Health, Cleanup], failed()),
-            "✓ detached ✓ drained ✓ booted ✓ joined ✗ checking health"
+            "✓ taken out ✓ drained ✓ booted ✓ joined ✗ checking health"
         );
     }
 }

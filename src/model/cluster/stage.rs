@@ -146,7 +146,7 @@ impl Member {
         }
     }
 
-    /// Returns the word for its stage, on every screen.
+    /// Returns the word for its stage in tables and JSON.
     pub(crate) fn stage_word(&self) -> &'static str {
         match self.stage() {
             Stage::Creating | Stage::Out(Absence::New) => "booting",

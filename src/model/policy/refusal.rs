@@ -290,7 +290,7 @@ impl ToAdvice for NotRemovable {
             Self::Disowned => advise!("its ownership tag was removed"),
             Self::LeftCluster => advise!("it was taken out of the cluster"),
             Self::Detached => advise!(
-                "it was detached from the load balancer; attach it again, or remove it by name \
+                "it was taken out of the load balancer; put it back, or remove it by name \
                  with {}",
                 dropscale("down")
             ),

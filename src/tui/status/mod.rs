@@ -244,9 +244,9 @@ impl Status {
             | Stage::Finishing
             | Stage::Leaving
             | Stage::Abandoned => stage(Level::Info),
-            Stage::Out(
-                Absence::Rolling | Absence::TakenOut | Absence::Stray | Absence::UnknownStatus,
-            ) => stage(Level::Warning),
+            Stage::Out(Absence::TakenOut) => Self::new(Level::Warning, "taken out"),
+            Stage::Out(Absence::Rolling | Absence::Stray) => Self::new(Level::Warning, "outside"),
+            Stage::Out(Absence::UnknownStatus) => stage(Level::Warning),
             Stage::Off => stage(Level::Error),
         }
     }

@@ -168,7 +168,7 @@ fn figures_that_disagree_are_found() {
         "╭ Each droplet ── 2 serving, 1 taken out ╮",
         "│ web-base  ● healthy  51% │",
         "│ web001    ● healthy  53% │",
-        "│ web002    ! detached  2% │",
+        "│ web002    ! taken out  2% │",
     ]
     .join("\n");
     assert_eq!(find_disagreement(&screen), None);
@@ -181,7 +181,7 @@ fn figures_that_disagree_are_found() {
         ("at about 180/s", "at about 160/s"),
         ("about 80% more", "about 135% more"),
         (", 1 taken out", ""),
-        ("! detached", "● healthy"),
+        ("! taken out", "● healthy"),
         ("● healthy", "○ draining"),
     ] {
         assert!(find_disagreement(&screen.replace(right, wrong)).is_some(), "{wrong}");

@@ -197,7 +197,7 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
         clone.status = DropletStatus::Active;
     });
     screen.expect("bastion is removing web003");
-    screen.expect("✓ detached  ● draining");
+    screen.expect("✓ taken out  ● draining");
 }
 
 #[test]

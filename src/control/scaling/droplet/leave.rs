@@ -216,7 +216,7 @@ impl<'a> Removal<'a> {
                 return Err(explain(stop));
             }
             end = stop.and(advise!(
-                "{} was kept, but stays detached. To put it back, run {}",
+                "{} was kept, but stays out. To put it back, run {}",
                 clone.name,
                 dropscale(format!("attach {}", clone.id))
             ));

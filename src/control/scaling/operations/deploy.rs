@@ -431,7 +431,7 @@ fn warn_of_unreplaced(rollout: &Rollout<'_>) -> Option<String> {
 
     let names = short_list(&staying, |member| member.droplet.name.clone());
     Some(format!(
-        "{names} will not be replaced: protected, off, detached, or not created by dropscale"
+        "{names} will not be replaced: protected, off, taken out, or not created by dropscale"
     ))
 }
 

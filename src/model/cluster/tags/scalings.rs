@@ -103,6 +103,9 @@ impl fmt::Display for RecordedReason {
                     metric.format(*limit)
                 )
             }
+            Self::Word(word) if word.ends_with("-detached") => {
+                f.write_str(&describe_word(word).replace(" detached", " out"))
+            }
             Self::Word(word) => f.write_str(&describe_word(word)),
         }
     }
@@ -110,7 +113,11 @@ impl fmt::Display for RecordedReason {
 
 impl Serialize for RecordedReason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        match self {
+            // JSON keeps the word of the tag for a droplet that is out.
+            Self::Word(word) => serializer.serialize_str(&describe_word(word)),
+            _ => serializer.collect_str(self),
+        }
     }
 }
 
@@ -212,7 +219,7 @@ mod tests {
             (RecordedReason::word("manual"), "requested by hand"),
             (Motive::loss(&["web-2.example.com"], Loss::Off).into(), "web-2.example.com is off"),
             (Motive::loss(&["web001", "web002"], Loss::Failed).into(), "2 droplets failed"),
-            (Motive::loss(&["load"], Loss::Detached).into(), "a droplet is detached"),
+            (Motive::loss(&["load"], Loss::Detached).into(), "a droplet is out"),
             (Motive::loss(&["a:b"], Loss::Failed).into(), "a droplet failed"),
             (RecordedReason::Word("full-moon".to_owned()), "full moon"),
         ] {

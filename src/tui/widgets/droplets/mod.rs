@@ -620,6 +620,7 @@ fn exported_value(table: &DropletTable, member: &Member, column: Column) -> serd
         Column::Name => json!(droplet.name),
         // Scripts that read the export expect the word that version 0.2.0 used.
         Column::Status if member.is_finishing() => json!("draining"),
+        Column::Status if member.stage().is_detached() => json!(member.stage_word()),
         Column::Status if is_stuck => json!(Status::of_stage(member).text),
         Column::Status => json!(Status::of_droplet(member, context.cluster).text),
         Column::Role => json!(member.role),

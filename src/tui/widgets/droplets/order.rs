@@ -52,6 +52,7 @@ fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
     wanted.is_empty()
         || contains(&member.droplet.name)
         || contains(&Status::of_droplet(member, context.cluster).text)
+        || (member.stage().is_detached() && contains(member.stage_word()))
         || contains(member.role.word())
         || member.droplet.addresses.iter().any(|address| contains(&address.ip))
         || member.droplet.tags.iter().any(|tag| contains(tag))
