@@ -36,3 +36,4 @@ mod seed;
 mod set_aside;
 mod several;
 mod spanning_sample;
+mod unchecked;

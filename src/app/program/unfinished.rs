@@ -12,8 +12,8 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
     let mut lines = Vec::new();
     for cluster in &before.clusters {
         for check in cluster.checks() {
-            let outcome = find_again(check, after).and_then(|latest| latest.outcome.as_ref());
-            if !outcome.is_some_and(Outcome::is_done) {
+            let latest = find_again(check, after).unwrap_or(check);
+            if !latest.outcome.as_ref().is_some_and(Outcome::is_done) || latest.is_unchecked() {
                 let advice = how_to_check().with_flags(&cluster_flag(before, cluster));
                 lines.push(advise!("Stopped waiting for {}. {}", check.names().join(", "), advice));
             }
@@ -24,7 +24,7 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
         };
         let latest = find_again(operation, after).unwrap_or(operation);
         // A removal that was taken back ends as refused.
-        if matches!(latest.outcome, None | Some(Outcome::Failed(_))) {
+        if matches!(latest.outcome, None | Some(Outcome::Failed(_))) || latest.is_unchecked() {
             lines.push(describe(operation, cluster, before));
             lines.extend(warn_of_returning_clones(latest));
         }

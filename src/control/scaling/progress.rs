@@ -229,6 +229,20 @@ pub struct OperationState {
 }
 
 impl OperationState {
+    /// Returns true for an operation that ends with a check of its droplets, until each has a result.
+    pub(super) fn awaits_checks(&self) -> bool {
+        let ends_with_check = matches!(
+            self.kind.whole(),
+            Kind::Attach | Kind::PowerOn | Kind::Reboot | Kind::PowerCycle | Kind::Roll
+        );
+        ends_with_check && self.clones.iter().any(|it| it.droplet.is_some() && it.outcome.is_none())
+    }
+
+    /// Returns true if the operation has made its change, and was interrupted during the check.
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.outcome.as_ref().is_some_and(Outcome::is_done) && self.awaits_checks()
+    }
+
     /// Returns true if the operation was refused before it worked on any droplet.
     pub fn was_refused_at_start(&self) -> bool {
         self.droplets().next().is_none() && matches!(self.outcome, Some(Outcome::Refused(_)))

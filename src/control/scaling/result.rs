@@ -293,6 +293,16 @@ pub struct OperationEnd {
 }
 
 impl OperationEnd {
+    /// Makes a check that was not awaited a failure. The history says what was done, but a script
+    /// must not take that for a droplet that works.
+    pub(crate) fn require_checks(&mut self) {
+        if self.state.is_unchecked()
+            && let Some(interruption) = self.errors.first()
+        {
+            self.state.outcome = Some(Outcome::Failed(interruption.message()));
+        }
+    }
+
     /// Returns true if the operation did not start, because other work went first.
     pub(crate) fn was_locked_out(&self) -> bool {
         matches!(&self.errors[..], [OperationError::Refused(why)] if why.yields_to_other_work())

@@ -12,12 +12,12 @@ use tokio::time::timeout;
 use super::droplet::leave::KEPT;
 use super::droplet::recheck;
 use super::result::{
-    DropletResult, OperationEnd, OperationError, find_denial, how_to_check, how_to_finish,
+    Done, DropletResult, OperationEnd, OperationError, find_denial, how_to_check, how_to_finish,
     how_to_put_back, summarize,
 };
 use super::run::preemption::Preemption;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationState, Origin, Steering, backoff};
+use super::{CloneProgress, Operation, OperationState, Origin, Outcome, Steering, backoff};
 use crate::control::observe::Observer;
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
@@ -85,8 +85,8 @@ impl Scaler {
     ) -> BoxFuture<'_, OperationEnd> {
         Box::pin(async move {
             let run = self.start(observer, operation, report);
-            let results = self.supervise(&run).await;
-            self.finish(&run, results).await
+            let (results, outcome) = self.supervise(&run).await;
+            self.finish(&run, results, outcome).await
         })
     }
 
@@ -97,26 +97,31 @@ impl Scaler {
     }
 
     /// Does the operation's work and renews its lock, until the work ends or is interrupted.
-    async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
+    async fn supervise(&self, run: &Run) -> (Vec<DropletResult>, Outcome) {
         let (running, ended) = oneshot::channel();
         let work = async move {
             let work = Box::pin(run.giving_way(Box::pin(run.work())));
+            let mut unchecked = None;
             let mut results = match self.unless_stopped(work).await {
                 Some(Ok(results)) => results,
                 Some(Err(stop)) => vec![Err(stop)],
                 None => {
                     let failure = Box::pin(recheck::end_interrupted(run)).await;
+                    if failure.is_none() {
+                        unchecked = outcome_without_checks(run);
+                    }
                     vec![Err(failure.unwrap_or_else(|| interrupted(run)))]
                 }
             };
             self.unless_stopped(conclude(run, &mut results)).await;
             // Closing the channel ends the renewal of the lock.
             drop(running);
-            results
+            let outcome = unchecked.unwrap_or_else(|| summarize(&results));
+            (results, outcome)
         };
 
-        let (results, ()) = tokio::join!(Box::pin(work), run.keep_lock(ended));
-        results
+        let (end, ()) = tokio::join!(Box::pin(work), run.keep_lock(ended));
+        end
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
@@ -175,6 +180,7 @@ impl Scaler {
             failures: Mutex::default(),
             ignored_error: Mutex::default(),
             interruption: Mutex::default(),
+            unchecked: Mutex::default(),
             failing_droplets: Mutex::default(),
             server_errors: Mutex::default(),
             state: Mutex::new(state),
@@ -187,7 +193,12 @@ impl Scaler {
     /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the
     /// lock, and reports the outcome. It waits for no late response, since the program may have to
     /// stop.
-    async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationEnd {
+    async fn finish(
+        &self,
+        run: &Run,
+        results: Vec<DropletResult>,
+        outcome: Outcome,
+    ) -> OperationEnd {
         let has_changed_nothing = lock(&run.leftovers).is_empty();
         if has_changed_nothing {
             if let Some(marker) = run.marker.get() {
@@ -200,7 +211,6 @@ impl Scaler {
 
         // The result goes first, or others would take the operation for interrupted. But a program
         // that is stopping has little time, and its lock matters more.
-        let outcome = summarize(&results);
         let record = run.ended_record(&outcome);
         if self.unless_stopped(run.record_end(record.as_ref())).await.is_some() {
             unlock(run).await;
@@ -243,6 +253,27 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
         Box::pin(run.store_preparation_time()).await;
         run.start().noting_delay(run.cloud.settle_load_balancer()).await;
     }
+}
+
+/// Returns the outcome of an interrupted operation that has made all its changes, unless anything
+/// suggests that a droplet does not work.
+fn outcome_without_checks(run: &Run) -> Option<Outcome> {
+    let mut unchecked = std::mem::take(&mut *lock(&run.unchecked));
+    let has_seen_errors = lock(&run.interruption).is_some();
+    let state = lock(&run.state);
+    if has_seen_errors || !state.awaits_checks() {
+        return None;
+    }
+
+    let mut results = Vec::new();
+    for (index, clone) in state.clones.iter().enumerate() {
+        results.push(Ok(match &clone.outcome {
+            None => unchecked.remove(&index)?,
+            Some(Outcome::Done(message)) => Done::sentence(message),
+            Some(Outcome::Refused(_) | Outcome::Failed(_)) => return None,
+        }));
+    }
+    Some(summarize(&results))
 }
 
 fn interrupted(run: &Run) -> OperationError {

@@ -14,6 +14,7 @@ use crate::model::policy::Refusal;
 
 const DETACHED: ResultText = ResultText::new(["no longer gets requests"; 2]);
 const ATTACHED: ResultText = ResultText::new(["gets requests again", "get requests again"]);
+pub const PUT_BACK: ResultText = ResultText::new(["was put back", "were put back"]);
 pub const STAYED_OUT: ResultText =
     ResultText::new(["stays outside the load balancer", "stay outside the load balancer"]);
 
@@ -132,6 +133,7 @@ pub async fn wait_until_back(
     let droplet = &member.droplet;
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
 
+    work.set_unchecked(Done::new(&droplet.name, PUT_BACK));
     work.enter(Phase::Health);
     let remark = wait_for_health(work, balancer, droplet, observation, results, meanwhile).await?;
     Ok(Done::new(&droplet.name, ATTACHED).and(remark))

@@ -20,18 +20,20 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 const STOPS: [&str; 2] = ["shutdown", "power_off"];
 const STARTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
 
-/// Powers a droplet on, and returns it as soon as it is active.
-pub async fn power_on(
+pub async fn request_power_on(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
+    work.enter(Phase::Boot);
+    // Unlike a reboot, this request is safe to repeat.
+    work.change(async || work.run.cloud.power_on(id).await.map(|_| ())).await
+}
+
+/// Returns a droplet that was powered on as soon as it is active.
+pub async fn wait_until_on(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     meanwhile: Meanwhile,
 ) -> Result<Droplet, OperationError> {
     let cloud = &work.run.cloud;
     let limit = work.run.spec.timing.boot;
-
-    work.enter(Phase::Boot);
-    // Unlike a reboot, this request is safe to repeat.
-    work.change(async || cloud.power_on(droplet.id).await.map(|_| ())).await?;
 
     let accept_active = |response: Result<Droplet, CloudError>| match response {
         Ok(current) if current.status == DropletStatus::Active => Ok(Some(current)),
@@ -67,20 +69,18 @@ pub async fn ensure_on(
         return Ok(None);
     }
 
-    power_on(work, &droplet, Meanwhile::KeepLock).await.map(Some)
+    request_power_on(work, id).await?;
+    wait_until_on(work, &droplet, Meanwhile::KeepLock).await.map(Some)
 }
 
-/// Reboots a droplet, and waits for the end of the action: its status may never change.
-pub async fn reboot(
+/// Waits for the end of the action that reboots a droplet, because its status may never change.
+pub async fn wait_until_rebooted(
     work: &DropletWork<'_>,
     droplet: &Droplet,
-    method: RebootMethod,
+    action: ActionId,
 ) -> Result<(), OperationError> {
     let Droplet { id, name, .. } = droplet;
     let limit = work.run.spec.timing.boot;
-
-    work.enter(Phase::Boot);
-    let action = request_reboot(work, droplet, method).await?;
 
     let boot = work.poll(limit, || work.run.cloud.action(*id, action), accept_ended);
     let text = match work.wait_on(*id, Meanwhile::KeepLock, boot).await? {
@@ -107,11 +107,12 @@ fn accept_ended(
 
 /// Repeats the request only if it has certainly had no effect. After a lost response, it searches
 /// for the action instead.
-async fn request_reboot(
+pub async fn request_reboot(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     method: RebootMethod,
 ) -> Result<ActionId, OperationError> {
+    work.enter(Phase::Boot);
     let cloud = &work.run.cloud;
     let requested_at = cloud.clock().now();
 

@@ -6,6 +6,7 @@
 //! remove it, and would stop scaling.
 
 use super::health::HealthResults;
+use super::outside::PUT_BACK;
 use super::{Form, power};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
@@ -18,7 +19,7 @@ use crate::model::cluster::{
 };
 
 const BACK: ResultText = ResultText::new(["is back in service", "are back in service"]);
-const PUT_BACK: ResultText = ResultText::new(["was put back", "were put back"]);
+const UNCHECKED: ResultText = ResultText::new(["was rebooted and put back"; 2]);
 const LEFT_ALONE: ResultText = ResultText::new([
     "was powered off, taken out or deleted meanwhile",
     "were powered off, taken out or deleted meanwhile",
@@ -115,6 +116,7 @@ async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -
         Comeback::Recovered => (BACK, HealthResults::FromNow),
         Comeback::Unchanged => return Ok(Done::new(name, PUT_BACK)),
     };
+    work.set_unchecked(Done::new(name, UNCHECKED));
     let remark = form.check_anew(work, &droplet, &observation, results).await?;
     Ok(Done::new(name, what).and(remark))
 }

@@ -12,6 +12,7 @@ use crate::model::findings::power_on_command;
 use crate::model::policy::{NotChanged, Refusal};
 
 const ON: ResultText = ResultText::new(["is on"; 2]);
+const POWERED_ON: ResultText = ResultText::new(["was powered on"; 2]);
 
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let member = context.find_managed(id, |_| power_on_command(id))?;
@@ -37,7 +38,10 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 impl Run {
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
-            let active = power::power_on(work, &member.droplet, Meanwhile::Unlock).await?;
+            power::request_power_on(work, member.droplet.id).await?;
+            work.set_unchecked(Done::new(&member.droplet.name, POWERED_ON));
+
+            let active = power::wait_until_on(work, &member.droplet, Meanwhile::Unlock).await?;
             let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
             let errors = watch_responses(work, active.id, observation, Occasion::Cure).await?;
             Ok(Done::new(&member.droplet.name, ON).and(remark).and(errors))

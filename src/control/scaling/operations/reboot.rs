@@ -213,7 +213,9 @@ async fn reboot_outside(
     droplet: &Droplet,
     method: RebootMethod,
 ) -> DropletResult {
-    power::reboot(work, droplet, method).await?;
+    let action = power::request_reboot(work, droplet, method).await?;
+    work.set_unchecked(Done::new(&droplet.name, REBOOTED_OUTSIDE));
+    power::wait_until_rebooted(work, droplet, action).await?;
     if power::ensure_on(work, droplet.id).await?.is_none() {
         let text =
             format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
@@ -285,5 +287,6 @@ async fn take_out_and_reboot(
         let current = work.read_cluster().await?;
         check_spare(droplet, &current, work.run.policy.in_force(&current).min)?;
     }
-    power::reboot(work, droplet, method).await
+    let action = power::request_reboot(work, droplet, method).await?;
+    power::wait_until_rebooted(work, droplet, action).await
 }

@@ -32,7 +32,7 @@ pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
 use super::droplet::recheck::FailingDroplet;
-use super::result::{DropletResult, OperationError};
+use super::result::{Done, DropletResult, OperationError};
 use super::{
     CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ServerErrors, Steering,
 };
@@ -143,6 +143,8 @@ pub struct Run {
     pub ignored_error: Mutex<Option<OperationError>>,
     /// What to report in place of the usual advice, if the operation is interrupted now.
     pub interruption: Mutex<Option<Message>>,
+    /// What has been done to the droplets for which the operation only waits, by their position.
+    pub unchecked: Mutex<BTreeMap<usize, Done>>,
     /// The droplets that have to stay outside the load balancer if the operation is interrupted now.
     pub failing_droplets: Mutex<Vec<FailingDroplet>>,
     /// What the responses have shown, if the operation has read them.

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
 use crate::control::observe::{Observer, ReadError};
-use crate::control::scaling::result::{DropletResult, OperationError, summarize};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, summarize};
 use crate::control::scaling::{Change, CloneProgress, Phase};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
@@ -121,6 +121,13 @@ impl DropletWork<'_> {
             Some(leftover) => all.insert(self.index, leftover),
             None => all.remove(&self.index),
         };
+    }
+
+    /// Says that the change is made, and only its check is left. If the operation is interrupted
+    /// from now on, this is its result.
+    pub fn set_unchecked(&self, done: Done) {
+        let done = done.and(Some("its check was not awaited"));
+        lock(&self.run.unchecked).insert(self.index, done);
     }
 
     /// Call this right before each change. Fails if the lock is lost or may be lost before the

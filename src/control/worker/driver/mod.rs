@@ -427,7 +427,8 @@ impl<'a> Driver<'a> {
         let runner = self.controller.runner();
         let report = Arc::clone(&self.report);
         let running = runner.run(due.operation.clone(), steering, report, self.stop.clone());
-        let end = unless_overdue(&self.stop, running).await.ok_or(DriverError::Abandoned)?;
+        let mut end = unless_overdue(&self.stop, running).await.ok_or(DriverError::Abandoned)?;
+        end.require_checks();
 
         // `go_first` tries again, with the tag that asks for the next turn.
         let needs_turn = end.was_locked_out() && due.operation.change.is_urgent();
