@@ -34,6 +34,8 @@ const WHO: &str = "((?:all )?[0-9]+ droplets|web[-a-z0-9]+(?:(?:, | and )web[-a-
 const TIME: &str = "([0-9]+ (?:second|minute)s?|2h(?: [0-9]+m)?)";
 const FAILED: &str = "(failed its health check|failed their health checks|went off)";
 
+const LATER: &str = "After that had ended, ";
+
 static NEW_NAME: LazyLock<Regex> = LazyLock::new(|| Regex::new("([Aa]|[Tt]he) new web").unwrap());
 
 /// How often each form of a claim was checked.
@@ -55,7 +57,7 @@ pub fn check(truth: &Truth, morning: &mut Morning, tally: &mut Tally) -> Vec<Str
     for (headline, period) in headlines {
         // A name stands for any droplet that has had it.
         let headline = NEW_NAME.replace_all(&headline, "web");
-        let mut checker = Checker { truth, tally, period, starts: Vec::new() };
+        let mut checker = Checker { truth, tally, period, starts: Vec::new(), harm_ends: None };
         for (index, sentence) in headline.trim_end_matches('.').split(". ").enumerate() {
             let is_true =
                 if index == 0 { checker.title(sentence) } else { checker.sentence(sentence) };
@@ -160,6 +162,8 @@ struct Checker<'a> {
     period: Period,
     /// When the subject of the title can have started.
     starts: Vec<Period>,
+    /// When the errors or slow responses of the title can have ended.
+    harm_ends: Option<Period>,
 }
 
 impl Checker<'_> {
@@ -281,6 +285,10 @@ impl Checker<'_> {
         let first_certain = all.iter().find(|it| value(it) > must).map_or(i64::MAX, |it| it.at);
         let possible = all.iter().filter(|it| value(it) > may && it.at <= first_certain);
         self.starts = possible.map(|it| [it.at - STEP_S, it.at]).collect();
+        let last_above = |limit| samples.iter().rfind(|it| value(it) > limit).map(|it| it.at);
+        let latest_end = if at_least.is_empty() { last_above(may) } else { None };
+        let earliest_end = last_above(must).unwrap_or(self.period[0]);
+        self.harm_ends = Some([earliest_end, latest_end.unwrap_or(self.period[1]) + STEP_S]);
 
         let runs = all.chunk_by(|a, b| {
             (value(a) > may) == (value(b) > may) && (value(a) > must) == (value(b) > must)
@@ -317,7 +325,7 @@ impl Checker<'_> {
         }
         let Some([name, extent]) = self.read(&rest, "WHO ([^,]+)") else { return false };
         self.extent(&name, fact, &extent)
-            && self.holds_for(who, |id| !truth.touching(fact(id), near).is_empty())
+            && self.holds_for(who, |id| !truth.unplanned(fact, id, near).is_empty())
     }
 
     fn extent(&mut self, who: &str, fact: fn(u64) -> Fact, text: &str) -> bool {
@@ -364,7 +372,7 @@ impl Checker<'_> {
     }
 
     fn sentence(&mut self, text: &str) -> bool {
-        for lead in ["Before that, ", "At the same time, ", "Then ", "Also, "] {
+        for lead in ["Before that, ", "At the same time, ", "Then ", LATER, "Also, "] {
             if let Some(clauses) = text.strip_prefix(lead) {
                 *self.tally.entry(lead).or_default() += 1;
                 return clauses.split(", and ").all(|clause| self.clause(lead, clause));
@@ -389,9 +397,13 @@ impl Checker<'_> {
         }
         if let Some([who]) = self.read(text, "The errors ended after WHO (?:was|were) taken out") {
             let (truth, near) = (self.truth, self.widened(0, BLIND_S));
-            return self.holds_for(&who, |id| {
-                truth.periods(Fact::Serves(id)).iter().any(|[_, end]| is_within(*end, near))
-            });
+            let Some([earliest_end, _]) = self.harm_ends else { return false };
+            let errors = [self.starts.last().map_or(near[0], |[_, at]| *at), earliest_end];
+            let mut additions = truth.ids().filter_map(|id| truth.created_at(id));
+            return !additions.any(|at| is_within(at, errors))
+                && self.holds_for(&who, |id| {
+                    truth.periods(Fact::Serves(id)).iter().any(|[_, end]| is_within(*end, near))
+                });
         }
         if self.says(text, "Autoscaling changed nothing") {
             let truth = self.truth;
@@ -436,8 +448,14 @@ impl Checker<'_> {
 
         *self.tally.entry("Slow responses, beside errors").or_default() += 1;
         pairs(starts, ends).any(|(start, end)| {
-            Checker { truth, tally: &mut Tally::new(), period: [start, end], starts: Vec::new() }
-                .title(text)
+            Checker {
+                truth,
+                tally: &mut Tally::new(),
+                period: [start, end],
+                starts: Vec::new(),
+                harm_ends: None,
+            }
+            .title(text)
         })
     }
 
@@ -552,7 +570,11 @@ impl Checker<'_> {
         let mut starts = self.starts.iter();
         match lead {
             "Before that, " => starts.any(|[_, latest]| from <= latest + 60),
-            "Then " => starts.any(|[earliest, _]| to >= earliest - 60),
+            "Then " => {
+                starts.any(|[earliest, _]| to >= earliest - 60)
+                    && self.harm_ends.is_none_or(|[_, latest]| from <= latest + 60)
+            }
+            LATER => self.harm_ends.is_some_and(|[earliest, _]| to >= earliest - 60),
             "At the same time, " => starts.any(|[earliest, latest]| {
                 from <= latest + LATE_S + STEP_S && to >= earliest - LATE_S - STEP_S
             }),
@@ -565,7 +587,7 @@ impl Checker<'_> {
         let near = self.widened(LATE_S + STEP_S, TICK_S);
         if let Some([who, verb, count]) = self.read(text, "WHO FAILED(?: NUMBER times)?") {
             return self.holds_for(&who, |id| {
-                let failures = truth.touching(failure(&verb)(id), near);
+                let failures = truth.unplanned(failure(&verb), id, near);
                 failures.iter().filter(|[start, _]| self.is_in_order(lead, [*start; 2])).count()
                     >= count.parse().unwrap_or(1)
             });

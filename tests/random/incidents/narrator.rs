@@ -1,8 +1,10 @@
 //! Events tells each fact once, and an incident only tells what belongs to it.
 
 use crossterm::event::KeyCode;
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
-use dropscale::scaling::Selection;
+use dropscale::scaling::{RollingTask, Selection};
+use futures::future::BoxFuture;
 
 use super::*;
 
@@ -76,7 +78,7 @@ async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
     let mut present = night.present();
     let headlines = present.headlines();
     let [first, second] = &present.incidents[..] else { panic!("{}", present.screen.text()) };
-    assert!(first.story.contains("The errors ended after web002 was taken out"), "{headlines}");
+    assert!(first.story.contains("web002 stopped serving"), "{headlines}");
     assert!(!first.story.contains("web-v3") && !headlines.contains("bursts"), "{headlines}");
     assert!(second.story.contains("rejected web-v3"), "{headlines}");
     assert!(!second.story.contains("web002"), "{headlines}");
@@ -149,4 +151,64 @@ async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_in_the_headlin
         assert_eq!(figure.find_iter(above).count(), 1, "{text}");
         assert!(!text.lines().next().unwrap().contains('✗'), "{text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_failure_after_the_end_of_the_errors_is_told_as_later() {
+    let night = Night::start("").await;
+    night.change("web002", 6, |world, id| world.set_errors(id, true)).await;
+    night.change("web002", 6, |world, id| world.set_errors(id, false)).await;
+    night.change("web001", 1, |world, id| _ = world.power_off(id)).await;
+    night.change("web001", 10, |world, id| _ = world.power_on(id).unwrap()).await;
+
+    let headlines = night.present().headlines();
+    assert!(headlines.contains("After that had ended, web001 went off"), "{headlines}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_droplet_that_is_taken_out_only_gets_the_credit_if_none_was_added() {
+    for (max, has_credit) in [(4, true), (5, false)] {
+        let night = Night::with_maximum(max).await;
+        night.change("web002", 4, |world, id| world.set_errors(id, true)).await;
+        night.request(Change::Up(1)).await;
+        night.pass(6).await;
+        night.request(Change::Detach(night.id_of("web002"))).await;
+        night.pass(10).await;
+
+        let headlines = night.present().headlines();
+        let credit = "The errors ended after web002 was taken out";
+        assert_eq!(headlines.contains(credit), has_credit, "{headlines}");
+        assert_eq!(headlines.contains("web002 stopped serving"), !has_credit, "{headlines}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_reboot_is_only_an_incident_if_the_droplet_does_not_recover() {
+    for (ready_after, is_incident) in [("100s", false), ("24h", true)] {
+        let scenario = format!("boot = {{ ready_after = '{ready_after}' }}\n{SCENARIO}");
+        let night = Night::new(&scenario, &CONFIG.replace("min = 4", "min = 3"), 1);
+        night.pass(6).await;
+        night.request(Change::Reboot(night.id_of("web001"), RebootMethod::Graceful)).await;
+        night.pass(25).await;
+
+        let headlines = night.present().headlines();
+        assert_eq!(headlines.contains("failed its health check"), is_incident, "{headlines}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_rolling_command_that_restarts_the_application_is_no_incident() {
+    let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 3"), 1);
+    night.pass(6).await;
+    let run = Arc::new(|_| Box::pin(std::future::ready(true)) as BoxFuture<'static, bool>);
+    night.request(Change::Roll(RollingTask { droplets: vec![night.id_of("web001")], run })).await;
+    night.change("web001", 3, |world, id| world.set_unhealthy(id, true)).await;
+    night.change("web001", 15, |world, id| world.set_unhealthy(id, false)).await;
+
+    let mut present = night.present();
+    assert!(present.incidents.is_empty(), "{}", present.headlines());
 }

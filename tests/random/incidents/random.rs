@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
 use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault, Traffic, World};
@@ -22,6 +23,9 @@ use crate::random::monitor::Monitor;
 use crate::random::seeds::chosen_seeds;
 use crate::sample::{sample, small_or_full};
 
+/// From this seed on, a person also reboots droplets.
+const FIRST_SEED_WITH_REBOOTS: u64 = 100_000;
+
 const NIGHT_TICKS: i64 = 120 * TICKS_PER_MINUTE;
 const TICKS_PER_MINUTE: i64 = 60 / TICK_S;
 
@@ -36,6 +40,7 @@ enum Trouble {
     Crash,
     Deletion,
     Detach,
+    Reboot,
     ScaleDown,
     ScaleUp,
     Release(&'static str),
@@ -88,6 +93,16 @@ fn draw_events(rng: &mut Rng) -> Vec<Event> {
         events.push(Event { ticks: [start, end], trouble: draw_trouble(rng), droplet: 0 });
     }
     events
+}
+
+/// Draws a reboot shortly after the start or the end of each trouble, where it could be blamed.
+fn draw_reboots(troubles: &[Event], rng: &mut Rng) -> Vec<Event> {
+    let mut reboots = Vec::new();
+    for trouble in troubles {
+        let start = trouble.ticks[rng.usize(..2)] + rng.i64(0..8 * TICKS_PER_MINUTE);
+        reboots.push(Event { ticks: [start, start + 1], trouble: Trouble::Reboot, droplet: 0 });
+    }
+    reboots
 }
 
 fn draw_scenario(rng: &mut Rng, droplets: usize) -> String {
@@ -263,6 +278,9 @@ impl Run {
             _ if self.night.service.is_none() => return,
             Trouble::Detach if starts => Change::Detach(DropletId(event.droplet)),
             Trouble::Detach => Change::Attach(DropletId(event.droplet)),
+            Trouble::Reboot if starts => {
+                Change::Reboot(DropletId(event.droplet), RebootMethod::Graceful)
+            }
             Trouble::ScaleDown if starts => Change::Down(Selection::Count(1)),
             Trouble::ScaleUp if starts => Change::Up(1),
             Trouble::Release(version) if starts && self.truth.release.is_none() => {
@@ -331,7 +349,10 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
             .unwrap();
         runtime.block_on(async {
             let mut run = Run::new(seed);
-            let events = draw_events(&mut run.rng);
+            let mut events = draw_events(&mut run.rng);
+            if seed >= FIRST_SEED_WITH_REBOOTS {
+                events.extend(draw_reboots(&events, &mut run.rng));
+            }
             let (truth, mut morning, events) = run.play(events).await;
             let mut faults = checker::check(&truth, &mut morning, &mut tally);
             faults.extend(truth.violations.iter().map(ToString::to_string));
@@ -406,7 +427,8 @@ fn headlines_are_true_on_random_nights() {
     // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick,
     // the end of the night interrupts an `attach`, and a clone recovers just before the service starts.
     let rare = [1615, 1841, 1872, 331, 92_196];
-    check_nights(sample(125, (0..120).chain(rare)));
+    let with_reboots = FIRST_SEED_WITH_REBOOTS..FIRST_SEED_WITH_REBOOTS + 30;
+    check_nights(sample(155, (0..120).chain(rare).chain(with_reboots)));
 }
 
 #[test]

@@ -22,6 +22,8 @@ pub enum Fact {
     /// It is in the load balancer, no operation works on it, and it cannot answer.
     Broken(u64),
     Off(u64),
+    /// A reboot has taken it out, or waits for its health check.
+    Rebooting(u64),
     AtMaximum,
     /// The service is stopped, or cannot reach the API.
     Unrecorded,
@@ -75,9 +77,14 @@ impl Truth {
             if droplet.status() == "off" {
                 self.note(at, Fact::Off(id));
             }
+            let is_rebooting = droplet.tags.iter().any(|tag| tag == "dropscale-rebooting");
+            if is_rebooting {
+                self.note(at, Fact::Rebooting(id));
+            }
             let Some(member) = world.balancers()[0].members.get(&id) else { continue };
             self.note(at, if member.healthy { Fact::Serves(id) } else { Fact::Unhealthy(id) });
-            if !member.healthy && !droplet.tags.iter().any(|tag| is_operation_tag(tag)) {
+            let is_worked_on = is_rebooting || droplet.tags.iter().any(|tag| is_operation_tag(tag));
+            if !member.healthy && !is_worked_on {
                 self.note(at, Fact::Broken(id));
             }
         }
@@ -118,6 +125,15 @@ impl Truth {
             .copied()
             .filter(|[start, end]| *start <= to && *end >= from)
             .collect()
+    }
+
+    /// Like [`Self::touching`], without the periods that only last as long as a reboot.
+    pub fn unplanned(&self, fact: fn(u64) -> Fact, id: u64, period: Period) -> Vec<Period> {
+        let mut periods = self.touching(fact(id), period);
+        if fact(id) == Fact::Unhealthy(id) {
+            periods.retain(|it| self.seconds(Fact::Rebooting(id), *it) < it[1] - it[0]);
+        }
+        periods
     }
 
     pub fn seconds(&self, fact: Fact, [from, to]: Period) -> i64 {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::coverage::LAG_STEPS;
-use super::episode::{Episode, EpisodeKind};
+use super::episode::{Ending, Episode, EpisodeKind};
 use super::harm::NOTICED_MS;
 use super::phrase::{self, Phrase, length, percent, repetitions};
 use super::response::{self, Departure, Fate, Response};
@@ -46,6 +46,8 @@ enum Order {
     Same,
     After,
     Unknown,
+    /// After the visitors were fine again, so it cannot be a cause.
+    Later,
 }
 
 struct Clause {
@@ -86,7 +88,7 @@ impl Story<'_> {
             sentences.push(format!("Nothing was recorded for {} of it", length(unrecorded_s)));
         } else {
             let taken_out = self.taken_out_at_end();
-            if !taken_out.is_empty() {
+            if self.is_only_change(&taken_out) {
                 let were = if taken_out.len() > 1 { "were" } else { "was" };
                 let who = self.names(&taken_out, "the").text;
                 sentences.push(format!("The errors ended after {who} {were} taken out"));
@@ -95,7 +97,7 @@ impl Story<'_> {
                         taken_out.iter().any(|it| it.droplet.id == departure.lane.droplet.id);
                     !is_named || departure.fate != Fate::OutOfService
                 });
-            } else if clauses.is_empty() && self.title.harm.is_some() {
+            } else if taken_out.is_empty() && clauses.is_empty() && self.title.harm.is_some() {
                 // Only a complete recording can show that something did not happen.
                 sentences.extend(self.ruled_out());
             }
@@ -122,6 +124,13 @@ impl Story<'_> {
         }
     }
 
+    /// Returns true if nothing but the departure of these droplets can have ended the errors.
+    fn is_only_change(&self, taken_out: &[&Lane]) -> bool {
+        let Some(errors) = self.title.episodes.last() else { return false };
+        let is_named = |lane: &Lane| taken_out.iter().any(|it| it.droplet.id == lane.droplet.id);
+        !taken_out.is_empty() && response::changed_during(self.facts, errors).all(is_named)
+    }
+
     /// Returns true if a droplet left too early to be a response.
     fn came_first(&self, departure: &Departure) -> bool {
         let is_suspect = self.response.suspects.contains(&departure.lane.droplet.id);
@@ -134,6 +143,7 @@ impl Story<'_> {
         for episode in &self.group.episodes {
             let order = self.order(episode.start, episode.is_start_seen, Arrival::of(episode));
             match episode.symptom() {
+                _ if order == Order::Later => {}
                 // A stall takes several samples to diagnose.
                 Some(Symptom::Stall) => return true,
                 Some(Symptom::Unhealthy) if order != Order::After => {
@@ -182,7 +192,21 @@ impl Story<'_> {
         } else {
             (Order::Same, is_start_seen && first.is_start_seen)
         };
-        if is_certain { order } else { Order::Unknown }
+        match self.harm_end() {
+            Some(end) if at >= end + arrival.margin_steps() * step_s && is_start_seen => {
+                Order::Later
+            }
+            Some(end) if at >= end && order == Order::After => Order::Unknown,
+            _ if is_certain => order,
+            _ => Order::Unknown,
+        }
+    }
+
+    /// Returns when the errors or slow responses of the title were seen to end.
+    fn harm_end(&self) -> Option<i64> {
+        self.title.harm?;
+        let last = self.title.episodes.last()?;
+        if last.ending == Ending::Seen { Some(last.end) } else { None }
     }
 
     fn clauses(&self, departures: &[&Departure]) -> Vec<Clause> {
@@ -484,6 +508,7 @@ fn in_order(clauses: &[Clause]) -> Vec<String> {
             Order::Same => "At the same time,",
             Order::After => "Then",
             Order::Unknown => "Also,",
+            Order::Later => "After that had ended,",
         };
         let texts: Vec<&str> = part.iter().map(|clause| clause.phrase.text.as_str()).collect();
         sentences.push(format!("{lead} {}", texts.join(", and ")));

@@ -1,6 +1,8 @@
 //! What was done during an incident. dropscale only gets the credit if one of its operations was
 //! recorded at that time.
 
+use jiff::Timestamp;
+
 use super::coverage::LAG_STEPS;
 use super::episode::{Ending, Episode};
 use super::{ANOMALY_STEPS, Group, LONG_STEPS, RecordedFacts};
@@ -177,6 +179,28 @@ pub fn taken_out_at_end<'a>(
     };
     let lanes = facts.playback.lanes.iter();
     lanes.filter(|lane| absence(lane, period).is_some() && !has_failed(lane)).collect()
+}
+
+/// Returns the droplets that were added, or started or stopped to serve, while some errors lasted.
+pub fn changed_during<'a>(
+    facts: &RecordedFacts<'a>,
+    errors: &Episode,
+) -> impl Iterator<Item = &'a Lane> {
+    // A change is seen up to a step late, and one at the start of the errors is no response.
+    let seen = errors.start + facts.step_s..=errors.end + facts.step_s;
+    let lasted = errors.start..=errors.end;
+
+    facts.playback.lanes.iter().filter(move |lane| {
+        let is_change = |pair: &[([Timestamp; 2], LaneState)]| {
+            let ([at, _], after) = pair[1];
+            let (_, before) = pair[0];
+            (before == LaneState::Serving) != (after == LaneState::Serving)
+                && seen.contains(&at.as_second())
+        };
+        lasted.contains(&lane.droplet.created_at)
+            || lane.gone_by.is_some_and(|at| seen.contains(&at.as_second()))
+            || lane.spans.windows(2).any(is_change)
+    })
 }
 
 /// Returns true if an operation ran, a droplet was created, or the recording could have missed
