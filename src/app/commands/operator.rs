@@ -369,7 +369,7 @@ fn first_created_clone(state: &OperationState) -> Option<CreatedClone> {
         .find_map(|clone| Some(CreatedClone { id: clone.droplet?, name: clone.name.clone()? }))
 }
 
-fn driver_failure(error: DriverError, stopped: Advice, failure_code: Exit) -> Failure {
+pub(super) fn driver_failure(error: DriverError, stopped: Advice, failure_code: Exit) -> Failure {
     match error {
         DriverError::Stopped | DriverError::Interrupted => Failure::new(Exit::Failed, stopped),
         DriverError::Abandoned => Failure::new(Exit::Failed, abandoned()),

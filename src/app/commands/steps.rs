@@ -9,9 +9,10 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::screen::{Board, Row, StepEnd};
 use crate::app::program::signals::is_stopping;
 use crate::control::scaling::{
-    CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState, Plan, Reporter, StepState,
+    Change, CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState, Plan, Reporter,
+    StepState,
 };
-use crate::control::worker::Controller;
+use crate::control::worker::{Controller, series_duration};
 use crate::model::cluster::{
     ClusterSpec, MAX_NEW_DROPLETS, Nonce, Observation, round_estimate, short_list,
 };
@@ -41,12 +42,15 @@ pub fn expected_duration(
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Option<Duration> {
+    if matches!(plan.change, Change::RebootInSeries(..)) {
+        return Some(series_duration(plan.droplet_count(), observation, spec));
+    }
+
     let kind = plan.change.kind();
     let once = kind.expected_duration(&spec.timing);
     let rounds = u32::try_from(plan.droplet_count().div_ceil(MAX_NEW_DROPLETS)).ok()?;
     let total = match kind {
         Kind::Up => (once + observation.preparation_time()) * rounds,
-        Kind::Reboot | Kind::PowerCycle => once * u32::try_from(plan.droplet_count()).ok()?,
         kind if kind.is_scale_down() && !spec.has_load_balancer() => return None,
         _ => once,
     };

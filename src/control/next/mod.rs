@@ -4,10 +4,11 @@
 //!
 //! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers
 //! with their words. `turn` decides between the steps of a series, and `waiting` plans what has to
-//! wait for another operation.
+//! wait for another operation. `busy` tells the work of autoscaling from that of others.
 
 mod answer;
 mod autoscale;
+mod busy;
 mod finish;
 mod idle;
 mod lock_wait;
@@ -29,7 +30,7 @@ pub(crate) use request::{allows_next, may_follow};
 pub(crate) use turn::{Obstacle, Overload, Purpose, RollingStep, Turn, turn};
 
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, Retry,
+    Change, ConfirmedRelease, Operation, OperationState, Origin, Outcome, Plan, PlanOptions, Retry,
     RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
@@ -126,6 +127,14 @@ impl Goal {
             _ => return None,
         };
         change.is_urgent().then_some(change)
+    }
+
+    /// Returns true for the command that reboots one droplet. A series waits before each step anyway.
+    pub(crate) fn waits_for_autoscaling(&self) -> bool {
+        matches!(
+            self,
+            Self::Request(Operation { change: Change::Reboot(..), origin: Origin::Command { .. } })
+        )
     }
 
     /// Returns true if nothing more is tried after this operation, whatever the cluster looks like

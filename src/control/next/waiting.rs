@@ -4,8 +4,8 @@
 use super::{Attempts, Delay, Goal, Next, Situation, next};
 use crate::control::scaling::{Change, NotReplaced, Plan, PlanOptions, ReplacementPlan, Wish};
 use crate::model::cluster::{
-    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, Urgency,
-    elapsed,
+    DropletId, DropletStatus, Health, Member, Observation, Stage, Tag, TagValue, UNPREPARED_TAG,
+    Urgency, elapsed,
 };
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
@@ -115,6 +115,24 @@ impl Situation<'_> {
 
     /// Plans a change as if the expected clones served. Also returns those.
     fn plan_after_arrivals(self, change: &Change) -> Option<(Vec<DropletId>, Plan)> {
+        let (clones, after) = self.after_arrivals();
+        let plan = change.plan(&after, self.spec, self.policy, CONFIRMED).ok()?;
+        Some((clones, plan))
+    }
+
+    /// Returns the cluster as the running operation is expected to leave it. Its load is not known.
+    pub fn after_operation(self) -> Observation {
+        let (_, mut after) = self.after_arrivals();
+        after.members.retain(|it| !matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
+        after.history.clear();
+        for member in &mut after.members {
+            member.readings.clear();
+        }
+        after
+    }
+
+    /// Returns the expected clones, and the cluster in which they serve.
+    fn after_arrivals(self) -> (Vec<DropletId>, Observation) {
         let mut after = Observation { locks: Vec::new(), ..self.observation.clone() };
         // Without any health results, a single one would make all other droplets look doubtful.
         let is_health_known = after.members.iter().any(|it| it.health == Health::Healthy);
@@ -127,8 +145,7 @@ impl Situation<'_> {
                 assume_serving(clone, health);
             }
         }
-        let plan = change.plan(&after, self.spec, self.policy, CONFIRMED).ok()?;
-        Some((clones, plan))
+        (clones, after)
     }
 }
 

@@ -223,7 +223,7 @@ impl ReplacementPlan {
         describe_price_change(added - removed.monthly)
     }
 
-    fn describe_time(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+    pub fn describe_time(&self, observation: &Observation, spec: &ClusterSpec) -> String {
         let mut usual = Kind::Down.expected_duration(&spec.timing);
         let mut hooks = Vec::new();
         if self.addition.is_some() {

@@ -34,7 +34,7 @@ pub(crate) use account::group::{Group, GroupId, Manager, Resources};
 pub(crate) use account::pool::{
     Pool, PoolEvent, PoolMember, PoolStatus, quote_reason, quote_untrusted,
 };
-pub(crate) use activity::{Addition, time_to_show_addition};
+pub(crate) use activity::{Addition, RETURN_TIME, time_to_show_addition};
 pub use advice::{Advice, Setting, ToAdvice};
 pub(crate) use advice::{Draft, LoggedAdvice, advise};
 pub(crate) use arrival::{Arrival, Handover};

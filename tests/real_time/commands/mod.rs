@@ -4,6 +4,7 @@ mod adopt;
 mod advice;
 mod auto;
 mod bad_days;
+mod busy;
 mod consent;
 mod errors;
 mod habits;

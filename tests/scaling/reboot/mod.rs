@@ -1,5 +1,6 @@
 //! `reboot`: what it does and refuses, and what remains after a failure or a kill at each request.
 
+mod busy;
 mod recovery;
 pub mod room;
 mod series;

@@ -1,5 +1,7 @@
-//! The commands that inspect and repair droplets. `reboot` and `run --rolling` share `series`.
+//! The commands that inspect and repair droplets. `reboot` and `run --rolling` share `series`, and
+//! wait for autoscaling through `busy`, as `replace` does.
 
+mod busy;
 pub(super) mod detach;
 pub(super) mod logs;
 pub(super) mod reboot;

@@ -4,6 +4,7 @@
 use clap::Args;
 use serde_json::json;
 
+use super::busy::{require_present, wait_for_autoscaling};
 use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
@@ -14,9 +15,9 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
-use crate::control::scaling::{NotReplaced, Outcome, Plan, ReplacementPlan};
+use crate::control::scaling::{NotReplaced, Outcome, Plan, PlanLine, ReplacementPlan};
 use crate::control::worker::{Driver, Evaluation, Replacement};
-use crate::model::cluster::{Droplet, DropletId, Role, advise};
+use crate::model::cluster::{Droplet, DropletId, Observation, Role, advise};
 use crate::util::advice;
 
 #[derive(Debug, Clone, Args)]
@@ -37,6 +38,11 @@ pub async fn run(args: &ReplaceArgs, session: &Session, console: Console) -> Res
     scale::read_for_warnings(&mut controller);
     let evaluation = controller.evaluate().await?;
     let droplet = find_member(&evaluation.observation, &args.name, Role::Clone)?.droplet.clone();
+    let evaluation =
+        wait_for_autoscaling(evaluation, args.yes, &mut controller, session, console).await?;
+    require_present(&droplet, &evaluation.observation)?;
+    // A clone that was on its way has lost the tags of its addition by now.
+    let droplet = evaluation.observation.droplet(droplet.id).cloned().unwrap_or(droplet);
 
     let evaluation = controller.count_other_droplets(&evaluation).await;
     let mut plan = plan(droplet.id, &evaluation, session)?;
@@ -49,7 +55,7 @@ pub async fn run(args: &ReplaceArgs, session: &Session, console: Console) -> Res
             .warnings
             .extend(assessment.limit_warning(&[droplet.id], &evaluation.observation));
     }
-    let preview = preview(&plan, session, console);
+    let preview = preview(&plan, &evaluation.observation, session, console);
     let question = if plan.only_deletes() { "Remove it?" } else { "Replace it?" };
     if !preview.confirm(args.yes, question, Stream::Out, session, console)? {
         return Ok(Exit::Done);
@@ -99,8 +105,15 @@ fn refuse_without_person(plan: &ReplacementPlan, clone: &Droplet) -> Failure {
     Failure::new(Exit::Refused, text)
 }
 
-fn preview(plan: &ReplacementPlan, session: &Session, console: Console) -> Preview {
+fn preview(
+    plan: &ReplacementPlan,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Preview {
     let mut summary = plan.summary();
+    let time = plan.describe_time(observation, session.spec());
+    summary.text.push(PlanLine::Time(format!("{time}.")));
     scale::add_command_flags(&mut summary, session);
 
     let mut preview = Preview::new(&summary, console.style);

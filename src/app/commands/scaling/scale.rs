@@ -441,7 +441,8 @@ fn ask_for(
     Ok(is_confirmed.then_some(plan))
 }
 
-/// Adds the expected duration to a plan if a person is watching, unless it is only a moment.
+/// Adds the expected duration to a plan if a person is watching, unless it is only a moment. The plan
+/// of a series always gets it, because the job that runs a series needs a timeout.
 pub(crate) fn add_time(
     plan: &mut Plan,
     observation: &Observation,
@@ -450,7 +451,7 @@ pub(crate) fn add_time(
 ) {
     const MOMENT: Duration = Duration::from_secs(30);
 
-    if console.is_live()
+    if (console.is_live() || matches!(plan.change, Change::RebootInSeries(..)))
         && let Some(time) = steps::expected_duration(plan, observation, session.spec())
         && time > MOMENT
     {

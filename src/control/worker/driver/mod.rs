@@ -8,6 +8,7 @@
 //!   it says what it waits for, and repeats that every few minutes.
 
 mod arrival;
+pub(super) mod busy;
 mod error_watch;
 pub(super) mod reboots;
 pub(super) mod release;
@@ -16,7 +17,7 @@ pub(super) mod replacement;
 mod responses;
 mod rivals;
 mod rolling;
-mod turn;
+pub(super) mod turn;
 mod urgent;
 
 use std::pin::pin;
@@ -186,6 +187,9 @@ impl<'a> Driver<'a> {
                     self.report_unattended_clones();
                 }
                 end
+            }
+            None if goal.waits_for_autoscaling() => {
+                Box::pin(self.follow_after_autoscaling(goal)).await
             }
             None => self.follow(goal).await,
         };

@@ -116,7 +116,7 @@ impl Driver<'_> {
     }
 
     /// Answers a question about the cluster, which is only read again if something has happened.
-    async fn ask<T>(
+    pub(super) async fn ask<T>(
         &mut self,
         goal: &Goal,
         question: impl FnOnce(Situation<'_>) -> T,

@@ -4,9 +4,10 @@ mod series;
 
 use clap::Args;
 
+use super::busy::{require_present, wait_for_autoscaling};
 use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
-use crate::app::commands::scaling::scale;
+use crate::app::commands::scaling::scale::{self, CONFIRMED};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -70,13 +71,21 @@ impl RebootArgs {
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     scale::read_for_warnings(&mut controller);
-    let evaluation = controller.evaluate().await?;
+    let mut evaluation = controller.evaluate().await?;
     let [name] = &args.names[..] else {
-        return Box::pin(series::run(args, &evaluation, controller, session, console)).await;
+        return Box::pin(series::run(args, evaluation, controller, session, console)).await;
     };
 
-    let id = find_member(&evaluation.observation, name, Role::Clone)?.droplet.id;
-    let change = Change::Reboot(id, args.method());
+    let droplet = find_member(&evaluation.observation, name, Role::Clone)?.droplet.clone();
+    let change = Change::Reboot(droplet.id, args.method());
+    // A reboot can be urgent, so it does not wait for clones that it can do without.
+    if change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED).is_err()
+    {
+        evaluation =
+            wait_for_autoscaling(evaluation, args.yes, &mut controller, session, console).await?;
+        require_present(&droplet, &evaluation.observation)?;
+    }
+
     let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else {
         return Ok(Exit::Done);
     };

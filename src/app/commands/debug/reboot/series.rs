@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::RebootArgs;
+use crate::app::commands::debug::busy::wait_for_autoscaling;
 use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
@@ -17,18 +18,22 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan, ServerErrors};
 use crate::control::worker::{Controller, Damage, Driver, Evaluation, RebootSeries};
-use crate::model::cluster::{Member, Message, Observation, Role, advise, short_list};
+use crate::model::cluster::{Droplet, Member, Message, Observation, Role, advise, short_list};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 pub async fn run(
     args: &RebootArgs,
-    evaluation: &Evaluation,
+    evaluation: Evaluation,
     mut controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let mut series = choose(args, &evaluation.observation)?;
+    let chosen = choose(args, &evaluation.observation)?;
+    let evaluation =
+        &wait_for_autoscaling(evaluation, args.yes, &mut controller, session, console).await?;
+    let mut series = line_up(&chosen, args, &evaluation.observation);
+
     let batches: Vec<_> = series.waiting.iter().map(|droplet| vec![droplet.id]).collect();
     let offer =
         Offer::find(&batches, args.yes, evaluation, &mut controller, session, console).await;
@@ -97,25 +102,39 @@ pub async fn run(
 }
 
 /// Chooses the droplets to reboot. `--all` puts the base droplet last: no snapshot can replace it.
-fn choose(args: &RebootArgs, observation: &Observation) -> Result<RebootSeries, Failure> {
+fn choose(args: &RebootArgs, observation: &Observation) -> Result<Vec<Droplet>, Failure> {
     let named = args.names.iter().map(|name| find_member(observation, name, Role::Clone));
     let mut members: Vec<&Member> = named.collect::<Result<_, _>>()?;
-    let mut series = RebootSeries::default();
     if args.all {
         let with_role = |role| observation.members.iter().filter(move |member| member.role == role);
         members.extend(with_role(Role::Clone).chain(with_role(Role::Base)));
-        for guest in with_role(Role::Guest) {
-            series.skip(&guest.droplet, "was not created by dropscale");
-        }
     }
 
     let mut seen = BTreeSet::new();
-    for member in members {
-        if seen.insert(member.droplet.id) {
-            series.add(member);
+    members.retain(|member| seen.insert(member.droplet.id));
+    Ok(members.into_iter().map(|member| member.droplet.clone()).collect())
+}
+
+/// Returns the series for droplets that were chosen earlier. It names those that it leaves out.
+fn line_up(chosen: &[Droplet], args: &RebootArgs, observation: &Observation) -> RebootSeries {
+    let mut series = RebootSeries::default();
+    if args.all {
+        for member in &observation.members {
+            if member.role == Role::Guest {
+                series.skip(&member.droplet, "was not created by dropscale");
+            } else if chosen.iter().all(|droplet| droplet.id != member.droplet.id) {
+                series.skip(&member.droplet, "was added meanwhile");
+            }
         }
     }
-    Ok(series)
+
+    for droplet in chosen {
+        match observation.member(droplet.id) {
+            Some(member) => series.add(member),
+            None => series.skip(droplet, "is gone"),
+        }
+    }
+    series
 }
 
 /// Joins the plans of all droplets. If one of them would be refused, none starts.

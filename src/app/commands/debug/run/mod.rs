@@ -15,6 +15,7 @@ use futures::stream::{self, StreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::busy::describe_gone;
 use crate::app::commands::find::DropletChoice;
 use crate::app::commands::scaling::scale::confirm;
 use crate::app::program::console::{Console, Ink, Style};
@@ -103,15 +104,26 @@ pub async fn run(
     }
 
     let observation = DropletChoice::read_cluster(&args.on, subject).await?;
-    let droplets = choose_droplets(&args.on, &observation, subject, console)?;
+    let choice = choose_droplets(&args.on, &observation, subject, console)?;
     let remote = remote_command(args, console)?;
+
+    let mut droplets = chosen_in(&choice, &observation);
     let mut rolling = None;
+    let evaluation;
     if args.rolling
         && let Some(session) = session
     {
+        let mut controller = session.scaling_controller();
+        evaluation = Box::pin(rolling::wait_for_start(&mut controller, session, console)).await?;
+        for gone in droplets.iter().filter(|it| evaluation.observation.member(it.id).is_none()) {
+            console.warn(&escape(&describe_gone(gone)));
+        }
+        // Unless droplets were named, this includes new clones, which also lack the change.
+        droplets = chosen_in(&choice, &evaluation.observation);
+
         let mut command =
             RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
-        Box::pin(command.check(args.yes)).await?;
+        Box::pin(command.check(args.yes, &evaluation, &mut controller)).await?;
         rolling = Some(command);
     }
 
@@ -144,18 +156,22 @@ pub async fn run(
     Ok(exit)
 }
 
-fn choose_droplets<'a>(
+fn choose_droplets(
     names: &[String],
-    observation: &'a Observation,
+    observation: &Observation,
     subject: Subject<'_>,
     console: Console,
-) -> Result<Vec<&'a Droplet>, Failure> {
+) -> Result<DropletChoice, Failure> {
     let mut choice = DropletChoice::new(names, observation, subject)?;
     if matches!(subject, Subject::Cluster(_)) {
         choice = choice.without_unmanaged(observation, console);
     }
+    Ok(choice)
+}
+
+fn chosen_in<'a>(choice: &DropletChoice, observation: &'a Observation) -> Vec<&'a Droplet> {
     let chosen = observation.members.iter().filter(|member| choice.contains(member));
-    Ok(chosen.map(|member| &member.droplet).collect())
+    chosen.map(|member| &member.droplet).collect()
 }
 
 fn remote_command(args: &RunArgs, console: Console) -> Result<RemoteCommand, Failure> {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt;
 
+use crate::app::commands::debug::busy::wait_for_autoscaling;
 use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::outcome;
@@ -15,9 +16,11 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::control::scaling::{Change, RollingTask, ServerErrors};
-use crate::control::worker::{Driver, DriverError, Evaluation};
+use crate::control::worker::{Controller, Driver, DriverError, Evaluation, series_duration};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
-use crate::model::cluster::{Advice, Droplet, DropletId, Observation, ToAdvice, advise};
+use crate::model::cluster::{
+    Advice, Droplet, DropletId, Observation, ToAdvice, advise, format_duration,
+};
 use crate::model::policy::{Refusal, RemainingLoad};
 use crate::util::amount::plural;
 
@@ -94,36 +97,42 @@ impl<'a> RollingCommand<'a> {
     }
 
     /// Refuses if the cluster cannot spare the batches, unless a person lets clones be added first.
-    pub async fn check(&mut self, yes: bool) -> Result<(), Failure> {
+    pub async fn check(
+        &mut self,
+        yes: bool,
+        evaluation: &Evaluation,
+        controller: &mut Controller,
+    ) -> Result<(), Failure> {
         let Self { session, console, .. } = *self;
-        let mut controller = session.scaling_controller();
-        scale::read_for_warnings(&mut controller);
-        let evaluation = controller.evaluate().await?;
-
         let batches: Vec<_> = self.batches.iter().map(|batch| batch.droplets.clone()).collect();
         let count: usize = batches.iter().map(Vec::len).sum();
         let is_series = count > 1;
+        let time = series_duration(batches.len(), &evaluation.observation, session.spec());
+        let time = format!("The series takes about {}, plus the command", format_duration(time));
         if is_series
             && let Some(offer) =
-                Offer::find(&batches, yes, &evaluation, &mut controller, session, console).await
+                Offer::find(&batches, yes, evaluation, controller, session, console).await
         {
             self.check_plans(offer.cluster_after(&evaluation.observation, session))?;
             let task = format!("run the command on {}", plural(count, "droplet"));
-            offer.confirm("", &task, console)?;
+            offer.confirm(&format!("{time}\n"), &task, console)?;
             self.offer = Some(offer);
             return Ok(());
         }
 
         self.check_plans((*evaluation.observation).clone())?;
-        if is_series && let Some(overload) = find_overload(&batches, &evaluation, session) {
+        if is_series && let Some(overload) = find_overload(&batches, evaluation, session) {
             if !session.dry_run {
                 return Err(Failure::new(Exit::Failed, &overload));
             }
             self.warn(advise!("the series would stop at once: {}", overload));
-        } else if let Some(warning) = limit_warning(&batches, &evaluation) {
+        } else if let Some(warning) = limit_warning(&batches, evaluation) {
             self.warn(&warning);
-        } else if let Some(warning) = load_warning(&batches, &evaluation) {
+        } else if let Some(warning) = load_warning(&batches, evaluation) {
             self.warn(&warning);
+        }
+        if is_series {
+            console.note(&time);
         }
         Ok(())
     }
@@ -201,6 +210,19 @@ impl<'a> RollingCommand<'a> {
     pub fn result(&self, id: DropletId) -> Option<RemoteResult> {
         self.runner.results().get(&id).cloned()
     }
+}
+
+/// Returns the cluster on which a rolling command starts.
+pub async fn wait_for_start(
+    controller: &mut Controller,
+    session: &Session,
+    console: Console,
+) -> Result<Evaluation, Failure> {
+    scale::read_for_warnings(controller);
+    let evaluation = controller.evaluate().await?;
+    // In a cluster, `run` asks no question.
+    let is_confirmed = true;
+    wait_for_autoscaling(evaluation, is_confirmed, controller, session, console).await
 }
 
 /// Returns the warning about the batch that leaves the others the most work.

@@ -1,0 +1,104 @@
+//! Waits until autoscaling has finished its work. The wait writes no tag, so a scale-up that is due
+//! goes first.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Driver, DriverError, unless_stopped};
+use crate::control::next::{Goal, Situation};
+use crate::control::scaling::Outcome;
+use crate::control::worker::controller::evaluation::Evaluation;
+use crate::model::cluster::{advise, format_duration};
+use crate::model::policy::Refusal;
+
+pub(crate) const LONGEST_WAIT_FOR_AUTOSCALING: Duration = Duration::from_secs(30 * 60);
+
+impl Driver<'_> {
+    /// Returns the cluster at a moment when autoscaling is not busy.
+    pub(crate) async fn evaluate_after_autoscaling(&mut self) -> Result<Evaluation, DriverError> {
+        let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
+        loop {
+            self.wait_for_autoscaling(deadline, |it| it.is_autoscaling_busy()).await?;
+            match unless_stopped(&self.stop, self.controller.evaluate()).await? {
+                Ok(evaluation) => {
+                    let situation = evaluation.situation(&self.controller.spec);
+                    if !situation.is_locked_by_autoscaling() {
+                        return Ok(evaluation);
+                    }
+                    self.sleep(self.controller.spec.timing.step_poll).await?;
+                }
+                Err(error) if Instant::now() >= deadline => {
+                    return Err(DriverError::GaveUp(error.explain().into()));
+                }
+                Err(error) => self.wait_after_error(error).await?,
+            }
+        }
+    }
+
+    /// Runs a confirmed operation, and tries again if autoscaling was faster to take the lock.
+    pub(super) async fn follow_after_autoscaling(
+        &mut self,
+        goal: &Goal,
+    ) -> Result<(), DriverError> {
+        if !self.ask(goal, |it| it.observation.scaled_by().is_some()).await? {
+            return self.follow(goal).await;
+        }
+
+        let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
+        loop {
+            self.is_current = false;
+            self.wait_for_autoscaling(deadline, |it| it.is_locked_by_autoscaling()).await?;
+            let is_locked_by_others =
+                self.observation.as_ref().is_some_and(|it| it.lock().is_some());
+
+            self.follow(goal).await?;
+            if is_locked_by_others || !self.was_locked_out() || Instant::now() >= deadline {
+                return Ok(());
+            }
+            self.attempts.operations.clear();
+            // Lists need a moment to show whose lock it was.
+            self.sleep(self.controller.spec.timing.poll).await?;
+        }
+    }
+
+    /// Waits while `is_busy` holds. At the deadline, only a lock is a reason to refuse.
+    async fn wait_for_autoscaling(
+        &mut self,
+        deadline: Instant,
+        is_busy: fn(Situation<'_>) -> bool,
+    ) -> Result<(), DriverError> {
+        let spec = Arc::clone(&self.controller.spec);
+        let longest = format_duration(LONGEST_WAIT_FOR_AUTOSCALING);
+        let mut was_busy = false;
+        loop {
+            let Some(observation) = self.read_droplets().await? else { continue };
+            let policy = self.controller.policy.in_force(&observation);
+            if !is_busy(Situation { observation: &observation, spec: &spec, policy: &policy }) {
+                if !was_busy {
+                    return Ok(());
+                }
+                was_busy = false;
+                self.yield_to_autoscaling().await?;
+                continue;
+            }
+
+            let lock = observation.lock();
+            if Instant::now() >= deadline {
+                let Some(lock) = lock else { return Ok(()) };
+                let refusal = Refusal::of_lock(lock, observation.at);
+                let text = advise!("autoscaling has not finished within {longest}: {}", refusal);
+                return Err(DriverError::StepFailed(Outcome::Refused(text.into())));
+            }
+
+            let holder = lock.and_then(|lock| lock.host.as_ref());
+            if let Some(host) = holder.or(observation.scaled_by().map(|scaler| &scaler.host)) {
+                let text = format!("Waiting for autoscaling on {host}, for at most {longest}");
+                self.report_once("autoscaling", text);
+            }
+            was_busy = true;
+            self.sleep(observation.refresh_interval(spec.timing.step_poll * 2)).await?;
+        }
+    }
+}
