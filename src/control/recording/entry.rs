@@ -106,6 +106,7 @@ impl LaneState {
         let is_new = elapsed(observation.booted_at(member), observation.at)
             <= timing.boot + timing.health_known();
         match member.health_now() {
+            Health::Unhealthy if member.is_returning => Self::Outside,
             Health::Unhealthy if was_healthy || !is_new => Self::Failing,
             _ if member.serves() => Self::Serving,
             _ => Self::Outside,

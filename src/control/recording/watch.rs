@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use tokio::sync::watch;
 
 use super::Recorder;
@@ -17,7 +16,7 @@ use super::{symptom, traffic};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
 use crate::model::cluster::{
-    DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, Timing, elapsed,
+    DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
 };
 
 /// How often a refresh is recorded while the cluster does not change.
@@ -57,8 +56,6 @@ pub struct StateRecorder {
     described: BTreeSet<(i64, u64)>,
     /// The droplets that have passed a health check, so that their boot explains no failure.
     once_healthy: BTreeSet<DropletId>,
-    /// When a reboot or a rolling command was last seen to work on each droplet.
-    worked_on_at: BTreeMap<DropletId, Timestamp>,
     next_event: u64,
     lost_batches: u64,
 }
@@ -118,7 +115,6 @@ impl StateRecorder {
         observation: &Observation,
         entries: &mut Entries,
     ) {
-        self.update_worked_on(observation, &cluster.spec.timing);
         let refresh = self.to_refresh(cluster, observation);
         self.update_once_healthy(observation);
         if self.refresh.as_ref().is_some_and(|last| is_repetition(&refresh, last)) {
@@ -140,10 +136,7 @@ impl StateRecorder {
         for member in &observation.members {
             let id = member.droplet.id;
             let was_healthy = self.once_healthy.contains(&id);
-            let mut state = LaneState::of(member, was_healthy, &cluster.spec.timing, observation);
-            if state == LaneState::Failing && self.worked_on_at.contains_key(&id) {
-                state = LaneState::Outside;
-            }
+            let state = LaneState::of(member, was_healthy, &cluster.spec.timing, observation);
             droplets.entry(state).or_default().push(id.0);
 
             let has_result = member.health == Health::Healthy || state == LaneState::Failing;
@@ -165,19 +158,6 @@ impl StateRecorder {
             symptoms: Some(symptom::sightings(cluster)),
             unchecked,
             removing: Some(removing),
-        }
-    }
-
-    /// Keeps the droplets whose failed checks are a part of planned work. The results arrive late,
-    /// so that lasts for a while after a droplet has returned.
-    fn update_worked_on(&mut self, observation: &Observation, timing: &Timing) {
-        self.worked_on_at.retain(|_, at| elapsed(*at, observation.at) <= timing.health_known());
-        // Without a lock, the tags are left from an operation that was interrupted.
-        if observation.lock().is_none() {
-            return;
-        }
-        for member in observation.members.iter().filter(|member| member.is_rolling()) {
-            self.worked_on_at.insert(member.droplet.id, observation.at);
         }
     }
 
