@@ -133,6 +133,47 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
     assert!(out.lines().count() > 5 && out.contains("boot"), "{out}");
 }
 
+/// Returns what `history` says in the columns WHAT and DROPLET, the first word of RESULT, and BY.
+fn operations_in_history(desk: &Desk) -> Vec<[String; 4]> {
+    let (code, out, err) = desk.ask(&["history", "--since", "1m", "--output", "text"]);
+    assert_eq!(code, 0, "{err}");
+    let rows = out.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
+    rows.map(|words| [words[2], words[3], words[4], words[words.len() - 1]].map(str::to_owned))
+        .collect()
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn history_has_the_same_operations_on_a_machine_that_has_run_none() {
+    let desk = Desk::new(Api::new(2, 0.25));
+    for command in
+        [&["detach", "web001"][..], &["attach", "web001"], &["reboot", "web002"], &["up"]]
+    {
+        let (code, out, err) = desk.ask(&[command, &["--yes"]].concat());
+        assert_eq!(code, 0, "{out}{err}");
+    }
+    let own = operations_in_history(&desk);
+    fs::remove_file(desk.journal()).unwrap();
+    let others = operations_in_history(&desk);
+
+    let expected =
+        [["detach", "web001"], ["attach", "web001"], ["reboot", "web002"], ["up", "web003"]];
+    for rows in [&own, &others] {
+        assert_eq!(rows.iter().map(|row| [&*row[0], &*row[1]]).collect::<Vec<_>>(), expected);
+        assert!(rows[..3].iter().all(|row| row[2] == "done"), "{rows:?}");
+    }
+    let host = &others[0][3];
+    assert!(
+        own.iter().chain(&others).all(|row| row[3].to_lowercase().contains(host)),
+        "{others:?}"
+    );
+
+    let documents = lines(&desk.ask(&["history"]).1);
+    let reboot = documents.iter().find(|it| it["action"]["kind"] == "reboot").unwrap();
+    assert_eq!(reboot["host"], **host);
+    assert_eq!(documents.iter().filter(|it| it["source"] == "work").count(), 3);
+}
+
 #[test]
 fn history_says_where_it_begins_if_older_entries_were_dropped() {
     let desk = Desk::new(Api::new(1, 0.25));

@@ -226,6 +226,14 @@ impl WorkRecord {
         self.droplets.chunks((room / MAX_ID).max(1)).map(tag).collect()
     }
 
+    /// Names the droplets, such as `web003 and 2 more`.
+    pub(crate) fn names(&self) -> String {
+        match self.droplets.len() {
+            0 | 1 => self.name.clone(),
+            count => format!("{} and {} more", self.name, count - 1),
+        }
+    }
+
     /// Returns the records that are still kept. `records` must be sorted, oldest first.
     pub(crate) fn kept(records: &[Self], now: Timestamp) -> &[Self] {
         &records[count_expired(records, |record| record.at, now)..]

@@ -1,4 +1,4 @@
-//! Reads the history that DigitalOcean keeps: actions on droplets, scalings and releases.
+//! Reads the history that DigitalOcean keeps: actions on droplets, and the records in the tags.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::io::hook::Processes;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, advise, format_duration,
+    ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, WorkRecord, advise, format_duration,
 };
 use crate::model::release::PastRelease;
 
@@ -33,6 +33,7 @@ pub struct CloudHistory {
     pub droplets: Option<HashMap<DropletId, String>>,
     pub actions: Vec<DropletAction>,
     pub scalings: Vec<ScalingRecord>,
+    pub work: Vec<WorkRecord>,
     pub releases: Vec<PastRelease>,
 }
 
@@ -69,7 +70,7 @@ pub async fn read_parts(
     let tags = match tags {
         // If neither can be read, one warning about the whole cloud is enough.
         Err(failure) if droplets.is_err() => return Err(failure),
-        tags => or_nothing(tags, "no scalings of other machines", console),
+        tags => or_nothing(tags, "no operations of other machines", console),
     };
     let has_releases =
         tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some());
@@ -82,7 +83,8 @@ pub async fn read_parts(
         account: account.ok().and_then(|account| account.id),
         droplets: or_nothing(droplet_names.map(Some), "no current droplets", console),
         actions: or_nothing(actions, "no actions on droplets", console),
-        scalings: ScalingRecord::parse_all(&spec.clone_prefix, tag_names),
+        scalings: ScalingRecord::parse_all(&spec.clone_prefix, tag_names.clone()),
+        work: WorkRecord::parse_all(&spec.clone_prefix, tag_names),
         releases: or_nothing(releases, "no releases", console),
     })
 }

@@ -1,6 +1,7 @@
-//! `history`: shows past operations, from the journals of this machine, the scaling records, and
-//! DigitalOcean's list of recent actions.
+//! `history`: shows past operations, from the journals of this machine, the records in the tags,
+//! and DigitalOcean's list of recent actions.
 
+mod authors;
 mod cloud;
 mod own;
 mod queue_workers;
@@ -25,17 +26,19 @@ use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
-use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
+use crate::control::journal::{self, Record, SERVICE_FOLDER, Tail};
 use crate::control::recording::{
     FinalLogs, Incident, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
 };
+use crate::control::scaling::Kind;
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, advise};
+use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, WorkRecord, advise};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
 use crate::simulator::SimulatedCloud;
 use crate::util::amount::plural;
+use authors::{Requester, Requesters};
 use cloud::CloudHistory;
 use own::Identity;
 use queue_workers::LaterDeletions;
@@ -64,10 +67,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 enum HistoryEntry {
     /// A line of the history file.
     Step(Box<Record>),
-    /// An action on a droplet, and the droplet's name.
-    Action(DropletAction, String),
+    /// An action on a droplet, the droplet's name, and the operation that has requested it.
+    Action(DropletAction, String, Option<Requester>),
     /// A scaling that is missing from the history file, such as one by another machine.
     Scaling(ScalingRecord),
+    /// Work on droplets that is missing from the history file.
+    Work(WorkRecord),
     Release(Box<PastRelease>),
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
@@ -359,18 +364,26 @@ fn merge(
     incidents: Vec<Incident>,
     cloud: CloudHistory,
 ) -> Vec<HistoryEntry> {
-    let mut names = cloud.droplets.unwrap_or_default();
+    let mut names = cloud.droplets.clone().unwrap_or_default();
     names.extend(recorded_names(&records, &recording));
 
     let mut entries = Vec::new();
-    for action in cloud.actions {
+    let requesters = Requesters::new(&cloud);
+    for action in &cloud.actions {
         if let Some(name) = action.droplet.and_then(|id| names.get(&id)) {
-            entries.push(HistoryEntry::Action(action, name.clone()));
+            let requester = requesters.find(action);
+            entries.push(HistoryEntry::Action(action.clone(), name.clone(), requester));
         }
     }
     for scaling in cloud.scalings {
         if !is_in_journal(&scaling, &records) {
             entries.push(HistoryEntry::Scaling(scaling));
+        }
+    }
+    for work in cloud.work {
+        let id = Some(work.nonce.to_string());
+        if !records.iter().any(|record| record.operation == id) {
+            entries.push(HistoryEntry::Work(work));
         }
     }
     entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
@@ -406,22 +419,25 @@ fn recorded_names(records: &[Record], recording: &RecordedPeriod) -> Vec<(Drople
     names
 }
 
-/// Returns true if an operation of the journal was running at the time of a scaling.
+/// Returns true if a scale-up or scale-down of the journal was running at the time of a scaling.
 fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
     let second = scaling.at.as_second();
-    let Some(previous) = records.iter().rfind(|record| record.at.as_second() <= second) else {
+    let kind = if scaling.to > scaling.from { Kind::Up } else { Kind::Down };
+    let steps = || records.iter().filter(|record| record.operation_kind() == Some(kind));
+    let Some(previous) = steps().rfind(|record| record.at.as_second() <= second) else {
         return false;
     };
-    // An operation can end in the second of its start.
-    let is_running = previous.event != RecordKind::Ended || previous.at.as_second() == second;
-    previous.operation.is_some() && is_running
+    // An operation can end in the second of its start, and a killed one never ends.
+    let last = steps().rfind(|record| record.operation == previous.operation);
+    previous.operation.is_some() && last.is_some_and(|last| last.at.as_second() >= second)
 }
 
 impl HistoryEntry {
     fn at(&self) -> Timestamp {
         match self {
             Self::Step(record) => record.at,
-            Self::Action(action, _) => action.started_at,
+            Self::Action(action, ..) => action.started_at,
+            Self::Work(work) => work.at,
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
             Self::Incident(incident) => incident.at,
@@ -446,12 +462,13 @@ impl HistoryEntry {
                 }
                 document
             }
-            Self::Action(action, name) => json!({
+            Self::Action(action, name, requester) => json!({
                 "source": "cloud",
                 "at": action.started_at,
                 "droplet": action.droplet,
                 "droplet_name": name,
                 "action": action,
+                "host": requester.as_ref().map(|requester| &requester.host),
             }),
             Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
                 json!({
@@ -481,6 +498,7 @@ impl HistoryEntry {
                 "is_ongoing": incident.is_ongoing,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
+            Self::Work(work) => json!({ "source": "work", "at": work.at, "work": work }),
             Self::Release(release) => {
                 json!({ "source": "release", "at": release.record.at, "release": release })
             }

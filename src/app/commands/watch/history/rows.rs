@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::HistoryEntry;
+use super::authors::Requester;
 use super::queue_workers::is_phase;
 use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
@@ -14,13 +15,16 @@ use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
 use crate::io::cloud::{ActionStatus, DropletAction, SentRequest};
 use crate::model::cluster::{
-    ReleaseState, ScalingRecord, Tag, TagValue, Version, elapsed, format_duration,
+    ReleaseState, ScalingRecord, Tag, TagValue, Version, WorkRecord, elapsed, format_duration,
 };
 use crate::model::release::PastRelease;
 use crate::util::text::fit_name;
 
 /// The widest list of names in a row. It needs a limit, as one scale-up can add dozens of droplets.
 const MAX_NAMES_WIDTH: usize = 24;
+
+/// A recovery completes the clones of a scale-up within this time.
+const LONGEST_ADDITION: Duration = Duration::from_secs(3600);
 
 const RESULT_COLUMN: usize = 3;
 const REASON_COLUMN: usize = 4;
@@ -38,6 +42,8 @@ struct RecordedOperation<'a> {
     ended_at: Timestamp,
     /// How many of the operation's queue workers may still be finishing their jobs.
     draining: usize,
+    /// The end of the recovery that has failed on the operation's new clones, or has removed them.
+    undoing: Option<&'a Record>,
 }
 
 impl<'a> RecordedOperation<'a> {
@@ -60,6 +66,7 @@ impl<'a> RecordedOperation<'a> {
             rejected: None,
             ended_at: first.at,
             draining: 0,
+            undoing: None,
         }
     }
 
@@ -87,6 +94,30 @@ impl<'a> RecordedOperation<'a> {
 
     fn is_done(&self) -> bool {
         self.last.outcome.as_deref() == Some("done")
+    }
+
+    fn is_kind(&self, kind: Kind) -> bool {
+        self.last.operation_kind() == Some(kind)
+    }
+
+    /// Returns true for a recovery that has found nothing to do, or has only completed the clones
+    /// of another machine's scale-up.
+    fn is_bookkeeping(&self, entries: &[HistoryEntry]) -> bool {
+        if !self.is_kind(Kind::Recover) {
+            return false;
+        }
+        if self.phases.is_empty() {
+            return self.last.outcome.as_deref() == Some("refused");
+        }
+        let is_added_elsewhere = |entry: &HistoryEntry| match entry {
+            HistoryEntry::Scaling(scaling) => {
+                let is_earlier = scaling.at <= self.first.at;
+                let is_recent = elapsed(scaling.at, self.first.at) <= LONGEST_ADDITION;
+                scaling.to > scaling.from && is_earlier && is_recent
+            }
+            _ => false,
+        };
+        self.is_done() && self.deleted.is_empty() && entries.iter().any(is_added_elsewhere)
     }
 
     /// Returns true if a release's row stands for this operation. It does for the steps that went
@@ -133,6 +164,29 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
     let mut operations: Vec<RecordedOperation> = by_id.into_values().collect();
     operations.sort_by_key(|operation| operation.first.at);
     operations
+}
+
+/// Joins the recoveries that finish new clones to the scale-up that has handed them over.
+fn join_additions(operations: Vec<RecordedOperation<'_>>) -> Vec<RecordedOperation<'_>> {
+    let mut joined: Vec<RecordedOperation> = Vec::new();
+    for operation in operations {
+        let has_handed_over = |earlier: &&mut RecordedOperation| {
+            let is_open =
+                |id| earlier.phases.get(id).is_some_and(|it| json!(Phase::Cleanup) != *it);
+            earlier.is_kind(Kind::Up) && earlier.is_done() && operation.phases.keys().any(is_open)
+        };
+        let is_recovery =
+            operation.is_kind(Kind::Recover) && operation.last.event == RecordKind::Ended;
+        if is_recovery && let Some(addition) = joined.iter_mut().rfind(has_handed_over) {
+            addition.ended_at = operation.ended_at;
+            let has_failed = !operation.is_done() || !operation.deleted.is_empty();
+            addition.undoing = has_failed.then_some(operation.last);
+            addition.phases.extend(operation.phases);
+        } else {
+            joined.push(operation);
+        }
+    }
+    joined
 }
 
 /// Joins the deletion of queue workers after their last jobs to the scale-down that started it.
@@ -202,24 +256,25 @@ pub fn summary(
     existing: Option<&BTreeSet<u64>>,
     style: Style,
 ) -> Vec<Vec<Cell>> {
-    let operations = join_removals(operations(entries), existing);
+    let operations = join_removals(join_additions(operations(entries)), existing);
     let releases: Vec<&PastRelease> = entries.iter().filter_map(HistoryEntry::release).collect();
 
     let mut rows = Vec::new();
     for operation in &operations {
-        if !operation.is_covered_by(&releases) {
+        if !operation.is_covered_by(&releases) && !operation.is_bookkeeping(entries) {
             rows.push((operation.first.at, operation_row(operation, style)));
         }
     }
     for entry in entries {
         let row = match entry {
-            HistoryEntry::Action(action, name) => {
+            HistoryEntry::Action(action, name, None) => {
                 if operations.iter().any(|operation| operation.includes(action)) {
                     continue;
                 }
-                action_row(action, name, style)
+                action_row(action, name, None, style)
             }
-            HistoryEntry::Scaling(scaling) => scaling_row(scaling, style),
+            HistoryEntry::Scaling(scaling) => scaling_row(scaling, entries, style),
+            HistoryEntry::Work(work) => work_row(work, style),
             HistoryEntry::Release(release) => release_row(release, style),
             _ => continue,
         };
@@ -236,8 +291,11 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
     for entry in entries {
         match entry {
             HistoryEntry::Step(record) => rows.extend(step_rows(record, style)),
-            HistoryEntry::Action(action, name) => rows.push(action_row(action, name, style)),
-            HistoryEntry::Scaling(scaling) => rows.push(scaling_row(scaling, style)),
+            HistoryEntry::Action(action, name, requester) => {
+                rows.push(action_row(action, name, requester.as_ref(), style));
+            }
+            HistoryEntry::Work(work) => rows.push(work_row(work, style)),
+            HistoryEntry::Scaling(scaling) => rows.push(scaling_row(scaling, entries, style)),
             HistoryEntry::Release(release) => rows.push(release_row(release, style)),
             HistoryEntry::Problem(event, name) => {
                 rows.push(plain_row(entry.at(), ["problem", name, "", &event.text, ""], style));
@@ -271,10 +329,15 @@ fn time(at: Timestamp) -> Cell {
 
 fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     let RecordedOperation { first, last, ended_at, draining, .. } = *operation;
-    // A scale-down lasts until a later operation has deleted its queue workers.
-    let drain_seconds = elapsed(last.at, ended_at).as_secs_f64();
-    let seconds = last.seconds.map(|seconds| seconds + drain_seconds);
-    let mut row = step(&Record { at: first.at, seconds, ..last.clone() }, style);
+    // A scaling lasts until a later operation has finished its clones, or deleted its queue workers.
+    let later_seconds = elapsed(last.at, ended_at).as_secs_f64();
+    let seconds = last.seconds.map(|seconds| seconds + later_seconds);
+    let mut end = Record { at: first.at, seconds, ..last.clone() };
+    if let Some(undoing) = operation.undoing {
+        end.outcome = Some("failed".to_owned());
+        end.text.clone_from(&undoing.text);
+    }
+    let mut row = step(&end, style);
 
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
@@ -295,15 +358,13 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
         RecordKind::Evaluation => (colored("decided", Ink::Strong), text),
         RecordKind::PhaseBegun | RecordKind::PhaseEnded => (plain(phase), String::new()),
         RecordKind::Note => (colored(phase, Ink::Warning), text),
-        RecordKind::Ended => (end_result(record), end_reason(record)),
+        RecordKind::Ended => {
+            (end_result(record.outcome.as_deref(), record.seconds), end_reason(record))
+        }
         RecordKind::Unknown => (colored("", Ink::Faint), "written by a newer version".to_owned()),
     };
 
-    let mut names = record.droplet_name.clone().unwrap_or_default();
-    if names.len() > MAX_NAMES_WIDTH {
-        names = fit_name(&names, MAX_NAMES_WIDTH);
-    }
-
+    let names = fit_names(record.droplet_name.as_deref().unwrap_or_default());
     let cell = |text: &str| plain(safe(text, style));
     vec![
         time(record.at),
@@ -315,15 +376,19 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
     ]
 }
 
-fn end_result(record: &Record) -> Cell {
-    let after = if let Some(seconds) = record.seconds
+fn fit_names(names: &str) -> String {
+    if names.len() > MAX_NAMES_WIDTH { fit_name(names, MAX_NAMES_WIDTH) } else { names.to_owned() }
+}
+
+fn end_result(outcome: Option<&str>, seconds: Option<f64>) -> Cell {
+    let after = if let Some(seconds) = seconds
         && let Ok(duration) = Duration::try_from_secs_f64(seconds.max(1.0))
     {
         format!(" after {}", format_duration(duration))
     } else {
         String::new()
     };
-    match record.outcome.as_deref() {
+    match outcome {
         Some("done") => colored(format!("done{after}"), Ink::Good),
         Some("refused") => colored("refused", Ink::Warning),
         _ => colored(format!("failed{after}"), Ink::Bad),
@@ -347,11 +412,35 @@ fn plain_row(at: Timestamp, texts: [&str; 5], style: Style) -> Vec<Cell> {
     row
 }
 
-fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
-    let kind = if entry.to > entry.from { "up" } else { "down" };
-    let counts = format!("{} → {} droplets", entry.from, entry.to);
-    let reason = entry.reason.to_string();
-    plain_row(entry.at, [kind, "", &counts, &reason, &entry.host], style)
+/// The row names the droplets that are known from the scaling's actions.
+fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) -> Vec<Cell> {
+    let mut names = BTreeSet::new();
+    for entry in entries {
+        if let HistoryEntry::Action(_, name, Some(requester)) = entry
+            && requester.started_at == scaling.at
+        {
+            names.insert(name.as_str());
+        }
+    }
+    let names = fit_names(&Vec::from_iter(names).join(", "));
+
+    let kind = if scaling.to > scaling.from { "up" } else { "down" };
+    let counts = format!("{} → {} droplets", scaling.from, scaling.to);
+    let reason = scaling.reason.to_string();
+    plain_row(scaling.at, [kind, &names, &counts, &reason, &scaling.host], style)
+}
+
+fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
+    let kind = Kind::from(work.task).key();
+    let mut row =
+        plain_row(work.at, [kind, &work.names(), "", "requested by hand", &work.host], style);
+    row[RESULT_COLUMN] = match work.end {
+        Some(end) => {
+            end_result(Some(end.result.code()), Some(elapsed(work.at, end.at).as_secs_f64()))
+        }
+        None => colored("unfinished", Ink::Warning),
+    };
+    row
 }
 
 fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
@@ -360,7 +449,12 @@ fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
     plain_row(record.at, [record.kind.word(), "", release.outcome(), &reason, &record.host], style)
 }
 
-fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {
+fn action_row(
+    action: &DropletAction,
+    name: &str,
+    requester: Option<&Requester>,
+    style: Style,
+) -> Vec<Cell> {
     let result = match (action.status, action.completed_at) {
         (ActionStatus::Errored, _) => "failed".to_owned(),
         (ActionStatus::InProgress, _) => "running".to_owned(),
@@ -369,5 +463,6 @@ fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {
             format!("done after {}", format_duration(elapsed(action.started_at, end)))
         }
     };
-    plain_row(action.started_at, [&action.kind, name, &result, "", "DigitalOcean"], style)
+    let by = requester.map_or("DigitalOcean", |requester| &requester.host);
+    plain_row(action.started_at, [&action.kind, name, &result, "", by], style)
 }

@@ -1,0 +1,110 @@
+//! Finds out which of DigitalOcean's actions dropscale has requested. The list of actions names no
+//! author, but the records in the tags say what each machine was doing at that time.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::CloudHistory;
+use crate::io::cloud::DropletAction;
+use crate::model::cluster::{DropletId, Lock, ScalingRecord, Task, WorkRecord, elapsed};
+use crate::model::release::PastRelease;
+
+/// A scale-up requests its clones within this time.
+const CREATION_TIME: Duration = Duration::from_secs(120);
+
+/// A scale-down has drained, stopped and deleted its clones within this time.
+const REMOVAL_TIME: Duration = Duration::from_secs(900);
+
+/// The times in a record are rounded down to seconds, and the length of a release to minutes.
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// The operation that has requested an action.
+#[derive(Debug, Clone)]
+pub struct Requester {
+    pub started_at: Timestamp,
+    pub host: String,
+}
+
+pub struct Requesters<'a> {
+    cloud: &'a CloudHistory,
+    added_by: HashMap<DropletId, &'a ScalingRecord>,
+    removed_by: HashMap<DropletId, &'a ScalingRecord>,
+}
+
+impl<'a> Requesters<'a> {
+    pub fn new(cloud: &'a CloudHistory) -> Self {
+        let mut added_by = HashMap::new();
+        let mut removed_by = HashMap::new();
+        for scaling in &cloud.scalings {
+            let (kind, time, known) = if scaling.to > scaling.from {
+                ("create", CREATION_TIME, &mut added_by)
+            } else {
+                ("destroy", REMOVAL_TIME, &mut removed_by)
+            };
+            let is_next = |action: &&DropletAction| {
+                action.kind == kind && is_within(action, scaling.at, time)
+            };
+            let next: BTreeSet<(Timestamp, DropletId)> = cloud
+                .actions
+                .iter()
+                .filter(is_next)
+                .filter_map(|action| Some((action.started_at, action.droplet?)))
+                .filter(|(_, id)| !known.contains_key(id))
+                .collect();
+
+            // A record names no droplets, so it stands for as many of the next ones as it counts.
+            for (_, id) in next.into_iter().take(scaling.to.abs_diff(scaling.from)) {
+                known.insert(id, scaling);
+            }
+        }
+        Self { cloud, added_by, removed_by }
+    }
+
+    pub fn find(&self, action: &DropletAction) -> Option<Requester> {
+        let requester = |started_at, host: &str| Requester { started_at, host: host.to_owned() };
+        if let Some(work) = self.cloud.work.iter().rfind(|work| is_of_work(action, work)) {
+            return Some(requester(work.at, &work.host));
+        }
+        if let Some(scaling) = self.find_scaling(action) {
+            return Some(requester(scaling.at, &scaling.host));
+        }
+        let release = self.cloud.releases.iter().rfind(|release| is_of_release(action, release))?;
+        Some(requester(release.record.at, &release.record.host))
+    }
+
+    fn find_scaling(&self, action: &DropletAction) -> Option<&ScalingRecord> {
+        let id = action.droplet?;
+        let scaling = match action.kind.as_str() {
+            "create" => self.added_by.get(&id)?,
+            "shutdown" | "power_off" | "destroy" => self.removed_by.get(&id)?,
+            _ => return None,
+        };
+        is_within(action, scaling.at, REMOVAL_TIME).then_some(*scaling)
+    }
+}
+
+fn is_within(action: &DropletAction, start: Timestamp, time: Duration) -> bool {
+    elapsed(action.started_at, start) <= SECOND && elapsed(start, action.started_at) <= time
+}
+
+fn is_of_work(action: &DropletAction, work: &WorkRecord) -> bool {
+    let kinds: &[&str] = match work.task {
+        Task::Reboot => &["reboot"],
+        Task::PowerCycle => &["power_cycle"],
+        Task::PowerOn => &["power_on"],
+        Task::Detach | Task::Attach | Task::Command => &[],
+    };
+    let time = work.end.map_or(Lock::LEASE, |end| elapsed(work.at, end.at) + SECOND);
+    kinds.contains(&action.kind.as_str())
+        && action.droplet.is_some_and(|id| work.droplets.contains(&id))
+        && is_within(action, work.at, time)
+}
+
+fn is_of_release(action: &DropletAction, release: &PastRelease) -> bool {
+    let record = &release.record;
+    let time = record.ended_at().map_or(MINUTE * 60, |end| elapsed(record.at, end) + MINUTE);
+    action.kind == "create" && is_within(action, record.at, time)
+}
