@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
-use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord, ToAdvice};
+use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord, ToAdvice, WorkRecord};
 use dropscale::model::findings::Level;
 use dropscale::policy::Refusal;
 use dropscale::scaling::{Kind, Outcome};
@@ -12,6 +12,13 @@ use jiff::SignedDuration;
 
 use super::decisions::with_target;
 use super::{Example, MINUTES, example, now, s};
+
+/// Returns the record of a step of a series, with this field for its end.
+fn work(end: &str) -> WorkRecord {
+    let tag =
+        format!("dropscale-work:web:1780000000:01:reboot:2-8-1779999000-02:{end}:2:web002:ci-7");
+    WorkRecord::parse("web", &tag).unwrap()
+}
 
 pub fn events() -> Vec<Example> {
     let (kind, droplet) = (Kind::Up, Some(DropletId(2)));
@@ -51,6 +58,16 @@ pub fn events() -> Vec<Example> {
             names: s("web002, web003"),
         },
         EventKind::Scaled(record),
+        EventKind::Worked { record: work("1780000060-done"), is_running: false },
+        EventKind::Worked { record: work("1780000060-refused"), is_running: false },
+        EventKind::Worked { record: work("1780000060-failed"), is_running: false },
+        EventKind::Worked { record: work(""), is_running: true },
+        EventKind::Worked { record: work(""), is_running: false },
+        EventKind::Released {
+            ended_at: None,
+            level: Level::Info,
+            text: s("Release of web-v2 by ci-7 is running"),
+        },
         EventKind::ServingChanged { from: 5, to: 4 },
         EventKind::Finding {
             level: Level::Warning,

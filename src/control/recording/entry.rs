@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::restore_advice;
 use super::symptom::{Sighting, Symptom};
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{EventKind, Topic, Witness};
+use crate::control::worker::{Event, EventKind, Topic, Witness};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
@@ -233,7 +233,13 @@ impl RecordedEvent {
     }
 
     /// Returns the event as the process that recorded it has shown it, as far as that is known.
-    pub(crate) fn restore(&self) -> EventKind {
+    pub(crate) fn restore(&self) -> Event {
+        // Before 0.14.0, the steps of a release had a witness, but no topic.
+        let topic = self.topic.or(self.witness.map(|_| Topic::ReleaseStep));
+        Event { topic, ..Event::new(0, time(self.at), self.restore_kind()) }
+    }
+
+    fn restore_kind(&self) -> EventKind {
         let find =
             |(key, text): &(String, String)| Some((Kind::from_key(key)?, restore_advice(text)));
         let droplet = self.droplet.map(DropletId);

@@ -9,6 +9,7 @@ use crate::control::worker::{AppState, ClusterState, Event, EventKind, Topic, Wi
 use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
+use crate::tui::pages::is_detail;
 use crate::tui::status::repeats_problem;
 use crate::tui::tab::Tab;
 use crate::tui::view::View;
@@ -48,11 +49,14 @@ fn is_answer(event: &Event) -> bool {
     )
 }
 
-/// Returns true for an event that the headline or the Release tab tells in its own words.
+/// Returns true for an event that the headline, the Release tab or an operation tells in its own words.
 fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
     let is_release_step = cluster.witness(event) == Some(Witness::Actor);
     let is_in_headline = matches!(event.topic, Some(Topic::Errors | Topic::ReleaseFailure));
+    let is_effect =
+        matches!(event.kind, EventKind::FindingResolved { .. }) && is_detail(event, cluster);
     is_in_headline
+        || is_effect
         || cluster.is_ongoing(event)
         || (is_release_step && tab == Tab::Release)
         || repeats_problem(event, cluster)

@@ -5,7 +5,7 @@ use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::worker::Event;
+use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::{Advice, DropletId};
 use crate::tui::format::{clock, date};
 use crate::tui::pages::DropletPage;
@@ -16,14 +16,15 @@ pub struct EventDetails {
     event: Event,
     title: &'static str,
     text: Advice,
-    /// The end of an operation, or all events of an incident.
+    /// The details of an operation, or all events of an incident.
     related: Vec<Event>,
     scroll: u16,
 }
 
 impl EventDetails {
-    pub fn new(event: Event, end: Option<Event>) -> Self {
-        Self { title: "Event", text: event.text(), event, related: Vec::from_iter(end), scroll: 0 }
+    pub fn new(event: Event, mut details: Vec<Event>) -> Self {
+        details.sort_by_key(|detail| detail.at);
+        Self { title: "Event", text: event.text(), event, related: details, scroll: 0 }
     }
 
     pub fn of_incident(heading: Event, headline: Advice, events: Vec<Event>) -> Self {
@@ -34,7 +35,7 @@ impl EventDetails {
     fn droplet(&self, context: &Context) -> Option<DropletId> {
         let id = match (self.event.kind.droplet(), &self.related[..]) {
             (Some(id), _) => id,
-            (None, [end]) => end.kind.droplet()?,
+            (None, [end] | [_, end]) => end.kind.droplet()?,
             (None, _) => return None,
         };
         context.current_droplet(id).map(|droplet| droplet.id)
@@ -43,6 +44,11 @@ impl EventDetails {
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
         let mut lines = vec![fact(theme, "Time", date(self.event.at, &context.options.zone))];
+        if let EventKind::Worked { record, .. } = &self.event.kind
+            && record.end.is_some()
+        {
+            lines.push(fact(theme, "Started", date(record.at, &context.options.zone)));
+        }
         if self.event.count > 1 {
             lines.push(fact(
                 theme,

@@ -48,8 +48,8 @@ async fn a_release_and_its_rejection_are_told_once_and_with_the_reason() {
     screen.keys("i");
     screen.expect("% (web-v3 was rejected)");
     for list in night.both_lists().await {
-        assert!(list.contains("Release started: trying web-v3"), "{list}");
-        assert!(list.contains("web-v3 is rejected: "), "{list}");
+        assert_eq!(list.matches("Release of web-v3 by ").count(), 1, "{list}");
+        assert!(list.contains(" failed: ") && list.contains("server errors"), "{list}");
     }
 }
 

@@ -47,6 +47,7 @@ mod session;
 mod settings;
 mod shared_work;
 mod start_time;
+mod story;
 mod tabs;
 mod typing;
 mod why;

@@ -8,7 +8,7 @@ use dropscale::control::recording::{FinalLogs, LiveRecorder, Playback, find_inci
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
-use dropscale::worker::{AppState, Event, EventKind, Witness};
+use dropscale::worker::{AppState, Event, EventKind};
 
 use super::named_keys::{observe, take_out};
 use super::why::fail_requests;
@@ -204,35 +204,6 @@ fn a_newer_recording_changes_no_cell_of_a_frozen_overview() {
     screen.keys(" ");
     screen.expect_absent("FROZEN");
     assert_ne!(*screen.buffer(), without_recording, "the recording is shown afterwards");
-}
-
-#[test]
-fn a_step_of_a_release_is_listed_once_although_two_processes_have_seen_it() {
-    let (mut state, mut past) = recorded_night(3);
-    let now = fixtures::now();
-    let recorded = |ago_s, text: &str, witness: Witness| {
-        let at = now.as_second() - ago_s;
-        let event =
-            serde_json::json!({ "at": at, "level": "done", "text": text, "witness": witness });
-        serde_json::from_value(event).unwrap()
-    };
-    Arc::make_mut(&mut past.replay).events = vec![
-        recorded(900, "web007 was removed by another dropscale", Witness::Observer),
-        recorded(20, "web001 with v2 is serving", Witness::Actor),
-        recorded(10, "web009 was removed by another dropscale", Witness::Observer),
-    ];
-    let kind = EventKind::DropletsAdded { droplets: vec![super::clone(1)], names: "web001".into() };
-    state.clusters[0].events = Arc::new(vec![Event::new(0, now, kind)]);
-
-    let mut screen = Screen::with(state, fixtures::options(), (200, 60));
-    screen.keys("e");
-    screen.expect("web001 joined the cluster");
-    screen.app.set_past(past);
-    screen.draw();
-    screen.expect("web001 with v2 is serving");
-    screen.expect("web007 was removed");
-    screen.expect_absent("web001 joined the cluster");
-    screen.expect_absent("web009 was removed");
 }
 
 #[test]

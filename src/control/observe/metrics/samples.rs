@@ -182,6 +182,10 @@ impl Samples {
         }
     }
 
+    pub(crate) fn first_refresh(&self) -> Option<Timestamp> {
+        self.first_refresh
+    }
+
     pub(crate) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
         if self.first_refresh.is_none() {
             self.first_refresh = Some(at);

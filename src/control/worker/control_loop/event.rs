@@ -1,18 +1,18 @@
 //! The events of a cluster.
 
-use std::borrow::Cow;
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
+use super::records::describe_work;
 use super::state::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{
-    Advice, DropletId, Role, Sample, ScalingRecord, ToAdvice, advise, elapsed, format_duration,
+    Advice, ClusterSpec, DropletId, Observation, Role, ScalingRecord, Stage, ToAdvice, WorkRecord,
+    WorkResult, advise, format_duration,
 };
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
@@ -21,9 +21,6 @@ use crate::util::amount::plural;
 
 /// How many events are kept for each cluster.
 const MAX_EVENTS: usize = 1000;
-
-/// A scaling record explains the changes in the number of droplets within this time.
-const SAME_CHANGE: Duration = Duration::from_secs(600);
 
 /// The API may show the effect of an operation this long after its end.
 pub(super) const MAX_LAG: Duration = Duration::from_secs(120);
@@ -55,6 +52,7 @@ impl NewEvent {
         let Notice { level, droplet, .. } = *problem;
         let topic = match problem.kind {
             NoticeKind::LikelyCause(CauseKind::Waiting) => Some(Topic::Stall),
+            NoticeKind::Unconfirmed => Some(Topic::Addition),
             _ => problem.findings.first().and_then(Topic::of),
         };
         Self {
@@ -131,8 +129,19 @@ pub enum EventKind {
         /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
     },
-    /// Another process has scaled the cluster, or an earlier one.
+    /// Any process has scaled the cluster.
     Scaled(ScalingRecord),
+    /// Any process works on droplets, or has done so.
+    Worked {
+        record: WorkRecord,
+        is_running: bool,
+    },
+    /// Any process has started a release. The text says what has become of it.
+    Released {
+        ended_at: Option<Timestamp>,
+        level: Level,
+        text: String,
+    },
     /// The number of serving droplets changed before this program started.
     ServingChanged {
         from: usize,
@@ -176,10 +185,18 @@ pub(crate) enum Topic {
     /// The start or the end of server errors.
     Errors,
     ReleaseStart,
+    /// Any later step of a release, or its effect.
+    ReleaseStep,
     /// A step of a release has failed, which is how a rejection is reported.
     ReleaseFailure,
-    /// A droplet was taken out of the load balancer.
+    /// New clones are on their way, or have arrived.
+    Addition,
+    /// Clones are leaving, or are gone.
+    Removal,
+    /// A droplet is outside the load balancer, or behind it again.
     TakeOut,
+    /// A reboot or a command has left a droplet outside, or a recovery has returned it.
+    Return,
     /// A droplet is off, or on again.
     Power,
     /// All droplets wait for something, such as a database.
@@ -194,14 +211,44 @@ impl Topic {
         match finding.kind {
             FindingKind::ServerErrors { .. } => Some(Self::Errors),
             FindingKind::Releasing { .. } => Some(Self::ReleaseStart),
-            FindingKind::TakenOut => Some(Self::TakeOut),
+            FindingKind::PartlyCreated => Some(Self::Addition),
+            FindingKind::PartlyRemoved | FindingKind::Drained | FindingKind::Finishing { .. } => {
+                Some(Self::Removal)
+            }
+            FindingKind::TakenOut | FindingKind::Detached => Some(Self::TakeOut),
+            FindingKind::LeftOut => Some(Self::Return),
             FindingKind::Off => Some(Self::Power),
             _ => None,
         }
     }
+
+    /// Returns what the next recovery continues.
+    pub(super) fn of_recovery(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
+        let member = *observation.next_to_recover().first()?;
+        Some(match member.stage() {
+            Stage::InService | Stage::Out(_) | Stage::Off => Self::Return,
+            Stage::Creating | Stage::Joining | Stage::Abandoned
+                if member.scaling_record(spec).is_some() =>
+            {
+                Self::Addition
+            }
+            _ if observation.releasing.is_some() => Self::ReleaseStep,
+            Stage::Creating | Stage::Joining | Stage::Abandoned => Self::Addition,
+            Stage::Leaving | Stage::Finishing => Self::Removal,
+        })
+    }
+
+    pub(super) fn is_of_scaling(self) -> bool {
+        matches!(self, Self::Addition | Self::Removal)
+    }
 }
 
 impl EventKind {
+    /// Adds a topic that does not follow from the kind.
+    pub(super) fn about(self, topic: Option<Topic>) -> NewEvent {
+        NewEvent { topic: topic.or(self.topic()), ..self.into() }
+    }
+
     /// Reports what another dropscale has done. No other finding has this level.
     pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: impl Into<Advice>) -> Self {
         Self::Finding { level: Level::Done, droplet, text: text.into() }
@@ -218,13 +265,19 @@ impl EventKind {
     /// Returns how important the event is.
     pub fn level(&self) -> Level {
         match self {
-            Self::Finding { level, .. } => *level,
+            Self::Finding { level, .. } | Self::Released { level, .. } => *level,
             Self::OperationEnded { kind, droplet, outcome } => match outcome {
                 Outcome::Done(_) => success_level(*kind, *droplet),
                 Outcome::Refused(_) => refusal_level(*kind),
                 Outcome::Failed(_) => Level::Error,
             },
             Self::OperationRefused { kind, .. } => refusal_level(*kind),
+            Self::Worked { record, is_running } => match record.end.map(|end| end.result) {
+                Some(WorkResult::Done) => Level::Done,
+                Some(WorkResult::Failed) => Level::Error,
+                None if *is_running => Level::Info,
+                Some(WorkResult::Refused) | None => Level::Warning,
+            },
             Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
             Self::Autoscaling { .. }
             | Self::Recommendation { .. }
@@ -251,6 +304,7 @@ impl EventKind {
         match outcome {
             Outcome::Done(_) if *kind == Kind::Deploy => Some(Topic::ReleaseStart),
             Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
+            _ if kind.is_release_step() => Some(Topic::ReleaseStep),
             _ => None,
         }
     }
@@ -301,6 +355,7 @@ impl EventKind {
             Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => {
                 only_droplet(droplets)
             }
+            Self::Worked { record, .. } => only_droplet(&record.droplets),
             Self::Recommendation { decision, .. } => decision.target(),
             _ => None,
         }
@@ -358,6 +413,8 @@ impl EventKind {
             Self::Scaled(ScalingRecord { from, to, reason, host, .. }) => {
                 advise!("{from} → {to} droplets: {reason} ({host})")
             }
+            Self::Worked { record, is_running } => describe_work(record, *is_running).into(),
+            Self::Released { text, .. } => text.clone().into(),
             Self::ServingChanged { from, to } => advise!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),
             Self::ClockOff(clock) => {
@@ -471,30 +528,6 @@ impl Serialize for Event {
 }
 
 impl ClusterState {
-    /// Returns all events, the newest first. What others did, and what happened before the first
-    /// refresh, is known from the scaling records and from the load balancer.
-    pub(crate) fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
-        let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
-
-        for record in self.log.iter().filter(|record| !self.was_operating(record.at)) {
-            // An id from the time in milliseconds is far above the counted ids of ordinary events.
-            let id = record.at.as_millisecond().unsigned_abs() + 1;
-            let kind = EventKind::Scaled(record.clone());
-            all.push(Cow::Owned(Event::new(id, record.at, kind)));
-        }
-
-        for change in changes(self.history.serving.samples()) {
-            let precedes_events = self.events.first().is_none_or(|first| change.at < first.at);
-            if precedes_events && !self.is_recorded(&change) {
-                all.push(Cow::Owned(change));
-            }
-        }
-
-        // Events of the same second keep their order.
-        all.sort_by_key(|event| Reverse(event.at.as_second()));
-        all.into_iter()
-    }
-
     /// Returns true if an event is about a problem that still exists, or about the running
     /// operation.
     pub(crate) fn is_ongoing(&self, event: &Event) -> bool {
@@ -536,83 +569,15 @@ impl ClusterState {
             _ => None,
         }
     }
-
-    /// Returns true if a scaling record explains a change in the number of serving droplets.
-    fn is_recorded(&self, change: &Event) -> bool {
-        let EventKind::ServingChanged { from, to } = change.kind else { return false };
-        self.log.iter().any(|record| {
-            let has_same_direction = (record.from < record.to) == (from < to);
-            let is_shortly_before =
-                record.at <= change.at && elapsed(record.at, change.at) <= SAME_CHANGE;
-            has_same_direction && is_shortly_before
-        })
-    }
-
-    /// Returns true if an operation of this process was running then.
-    fn was_operating(&self, at: Timestamp) -> bool {
-        let second = at.as_second();
-        for event in self.events.iter().rev().filter(|event| event.at.as_second() <= second) {
-            match event.kind {
-                EventKind::OperationStarted { .. } => return true,
-                EventKind::OperationEnded { .. } => return event.at.as_second() == second,
-                _ => {}
-            }
-        }
-        false
-    }
-}
-
-/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes
-/// when samples come and go.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
-fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
-    counts.windows(2).filter_map(|pair| {
-        let from = pair[0].value as usize;
-        let to = pair[1].value as usize;
-        if from == to {
-            return None;
-        }
-
-        let at = pair[1].at;
-        // An id from the time in milliseconds is far above the counted ids of ordinary events.
-        let id = at.as_millisecond().unsigned_abs();
-        Some(Event::new(id, at, EventKind::ServingChanged { from, to }))
-    })
 }
 
 /// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
 pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
-    let event = event.into();
-    if is_effect_of_own_operation(&event, cluster, at) {
-        return;
-    }
-
-    let NewEvent { kind, logged_text, topic } = event;
+    let NewEvent { kind, logged_text, topic } = event.into();
     if cluster.events.last().is_none_or(|last| last.kind != kind) {
         kind.log(&cluster.spec.name, &logged_text);
     }
     add(&mut cluster.events, at, kind, topic);
-}
-
-/// Returns true if a refresh has only seen what an operation of this process reports itself.
-fn is_effect_of_own_operation(event: &NewEvent, cluster: &ClusterState, now: Timestamp) -> bool {
-    let cause = match (event.topic, &event.kind) {
-        (Some(Topic::TakeOut), EventKind::Finding { .. }) => Kind::Detach,
-        (Some(Topic::Power), EventKind::FindingResolved { .. }) => Kind::PowerOn,
-        _ => return false,
-    };
-    let droplet = event.kind.droplet();
-    if cluster.running().is_some_and(|it| it.kind == cause && it.droplet() == droplet) {
-        return true;
-    }
-
-    let mut recent = cluster.events.iter().rev().take_while(|it| elapsed(it.at, now) <= MAX_LAG);
-    recent.any(|earlier| match &earlier.kind {
-        EventKind::OperationEnded { kind, droplet: changed, outcome } => {
-            *kind == cause && *changed == droplet && outcome.is_done()
-        }
-        _ => false,
-    })
 }
 
 fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind, topic: Option<Topic>) {
@@ -648,18 +613,6 @@ mod tests {
         }
         let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
         assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
-    }
-
-    #[test]
-    fn a_past_change_stays_when_older_samples_are_forgotten_and_newer_ones_arrive() {
-        let counts = [6.0, 5.0, 4.0, 3.0]
-            .into_iter()
-            .zip(0..)
-            .map(|(value, minute)| Sample { at: at(minute * 60), value });
-        let counts: Vec<Sample> = counts.collect();
-        let [before, after] = [&counts[..3], &counts[1..]]
-            .map(|counts| changes(counts).find(|event| event.at == at(120)));
-        assert!(before.is_some() && before == after, "{before:?}, {after:?}");
     }
 
     #[test]

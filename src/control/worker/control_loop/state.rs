@@ -20,7 +20,7 @@ use crate::control::worker::controller::evaluation::{Decided, Evaluation};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
     Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Motive, Observation,
-    Problem, ScalingRecord, Series, Unit,
+    Problem, Sample, ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{
     CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, WatchedProblems,
@@ -433,6 +433,9 @@ pub struct PastMetrics {
     pub droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// The number of serving droplets.
     pub serving: Series,
+    /// From this time on, `serving` has this process's own counts. Earlier ones count the droplets
+    /// that passed the health check, which can include clones that were still being added.
+    pub first_refresh: Option<Timestamp>,
     /// The period that the series cover.
     pub range: Duration,
 }
@@ -443,8 +446,15 @@ impl PastMetrics {
             cluster: samples.cluster_series(),
             droplets: samples.droplets().clone(),
             serving: samples.serving_counts().clone(),
+            first_refresh: samples.first_refresh(),
             range,
         }
+    }
+
+    pub(super) fn serving_before_start(&self) -> &[Sample] {
+        let counts = self.serving.samples();
+        let is_past = |count: &Sample| self.first_refresh.is_none_or(|first| count.at < first);
+        &counts[..counts.partition_point(is_past)]
     }
 }
 

@@ -135,6 +135,8 @@ pub(crate) struct PastRelease {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejection: Option<String>,
     #[serde(skip)]
+    pub is_running: bool,
+    #[serde(skip)]
     caveats: Caveats,
     #[serde(skip)]
     is_rolling_back: bool,
@@ -173,6 +175,7 @@ impl PastRelease {
             result,
             is_renewal: is_release && version_before == Some(&record.version),
             rejection: rejection.map(|rejection| rejection.to_string()),
+            is_running,
             caveats: observation.caveats(record),
             is_rolling_back: observation.is_rolling_back_from(image),
         }

@@ -2,9 +2,11 @@
 //! It opens on the last incident. The selected event and the cursor move together.
 
 mod headline;
+mod join;
 mod recorded;
 mod rows;
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,12 +20,13 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use serde_json::json;
 
 use self::headline::headline;
+use self::join::join_operations;
 use self::recorded::{all_events, is_count_change, last_events};
-use self::rows::{EventRow, Place, fold, join_operations};
+use self::rows::{EventRow, Place, fold};
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::restore_advice;
 use crate::control::recording::{Incident, Playback};
-use crate::control::worker::Event;
+use crate::control::worker::{ClusterState, Event};
 use crate::model::cluster::{Advice, DropletId};
 use crate::model::findings::Level;
 use crate::tui::export::Records;
@@ -112,6 +115,12 @@ const NO_EVENTS: &str = "Nothing has happened since the start";
 /// Other pages show a few events, and look through this many recorded ones for each frame.
 const RECENT_EVENTS: usize = 100;
 
+/// Returns true if an event is only a detail of an operation's row.
+pub fn is_detail(event: &Event, cluster: &ClusterState) -> bool {
+    let rows = join_operations(cluster.all_events().map(Cow::into_owned));
+    rows.iter().any(|row| row.details.contains(event))
+}
+
 /// Returns the last events of some kind in one line each, the newest first.
 pub fn last_event_lines(
     context: &Context,
@@ -149,7 +158,7 @@ pub fn draw_last_events(
     let mut lines = Vec::new();
     for row in rows.iter().take(inner.height.into()) {
         // In a panel too low for a border, each event is cut to one row, so that several fit.
-        let may_wrap = has_border && row.end.is_none();
+        let may_wrap = has_border && row.end().is_none();
         let uncut = u16::MAX;
         let max_width = if may_wrap { uncut } else { inner.width };
         lines.extend(wrap(&row.line(context, max_width), inner.width));
@@ -185,7 +194,7 @@ fn moment_of(row: &EventRow, context: &Context) -> Timestamp {
         Place::Heading(index) => {
             incidents(context).get(index).map_or(row.event.at, |incident| incident.worst_at)
         }
-        Place::Alone | Place::Within(_) => row.event.at,
+        Place::Alone | Place::Within(_) => row.at(),
     }
 }
 
@@ -422,7 +431,7 @@ impl EventsPage {
                     events.collect(),
                 )
             }
-            Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.end),
+            Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.details),
         };
         vec![Effect::overlay(details)]
     }

@@ -7,16 +7,13 @@ use jiff::Timestamp;
 
 use crate::control::recording::restore_advice;
 use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent, time};
-use crate::control::worker::{Event, EventKind, Witness};
+use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;
-
-/// A watching process sees the effect of a release's step within this time, before or after its end.
-const SAME_STEP_S: i64 = 300;
 
 /// The highest bits keep these ids apart from each other, and from those of the control loop's
 /// events.
@@ -40,17 +37,12 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let starts: Vec<i64> = operations.map(|event| event.at).collect();
     events.retain(|event| !repeats_operation(event, &starts));
 
-    let steps = release_steps(&events, &replay.events, context);
-    events.retain(|event| {
-        !repeats_step(context.cluster.witness(event), event.at.as_second(), &steps)
-    });
-
     let newest = replay.events[replay.events.len().saturating_sub(count)..].iter();
-    let distinct = newest.filter(|event| !repeats_step(event.witness, event.at, &steps));
-    let restored = distinct.map(|event| (time(event.at), event.restore()));
-    events.extend(assign_ids(RECORDED, restored));
-    let final_logs =
-        replay.final_logs.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
+    events.extend(assign_ids(RECORDED, newest.map(RecordedEvent::restore)));
+    let final_logs = replay
+        .final_logs
+        .iter()
+        .map(|logs| Event::new(0, time(logs.at), describe_final_logs(logs)));
     events.extend(assign_ids(FINAL_LOGS, final_logs));
 
     events.sort_by_key(|event| Reverse(event.at.as_second()));
@@ -58,7 +50,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
 }
 
 pub fn is_count_change(event: &Event) -> bool {
-    matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. })
+    matches!(event.kind, EventKind::ServingChanged { .. })
 }
 
 /// Returns true for a change of the droplet count that a recorded operation already explains.
@@ -69,24 +61,6 @@ fn repeats_operation(event: &Event, starts: &[i64]) -> bool {
     let at = event.at.as_second();
     let earlier = &starts[..starts.partition_point(|start| *start <= at)];
     earlier.last().is_some_and(|start| at - start <= SAME_CHANGE_S)
-}
-
-/// Returns the seconds at which a releasing process has reported a step, the earliest first.
-fn release_steps(own: &[Event], recorded: &[RecordedEvent], context: &Context) -> Vec<i64> {
-    let own = own.iter().filter(|event| context.cluster.witness(event) == Some(Witness::Actor));
-    let recorded = recorded.iter().filter(|event| event.witness == Some(Witness::Actor));
-
-    let mut steps: Vec<i64> = own.map(|event| event.at.as_second()).collect();
-    steps.extend(recorded.map(|event| event.at));
-    steps.sort_unstable();
-    steps
-}
-
-/// Returns true for what a watching process has seen of a step that the releasing one has reported.
-fn repeats_step(witness: Option<Witness>, at: i64, steps: &[i64]) -> bool {
-    let first_near = steps.partition_point(|step| *step < at - SAME_STEP_S);
-    witness == Some(Witness::Observer)
-        && steps.get(first_near).is_some_and(|step| *step <= at + SAME_STEP_S)
 }
 
 /// Returns true if the event says that the final logs of a droplet were kept.
@@ -106,18 +80,19 @@ pub fn heading(incident: &Incident) -> Event {
 /// Returns the steps of an incident as events, the newest first.
 pub fn steps(incident: &Incident) -> Vec<Event> {
     let steps = incident.steps.iter().map(|&IncidentStep { at, level, droplet, ref text }| {
-        (at, EventKind::Finding { level, droplet, text: restore_advice(text) })
+        Event::new(0, at, EventKind::Finding { level, droplet, text: restore_advice(text) })
     });
     assign_ids(STEP, steps)
 }
 
 /// Gives ids to events in the order of their time, and returns the newest first.
-fn assign_ids(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>) -> Vec<Event> {
+fn assign_ids(source: u64, events: impl Iterator<Item = Event>) -> Vec<Event> {
     let mut all = Vec::<Event>::new();
     let mut place = 0;
-    for (at, kind) in events {
+    for event in events {
+        let at = event.at;
         place = if all.last().is_some_and(|last| last.at == at) { place + 1 } else { 0 };
-        all.push(Event::new(id(source, at, place), at, kind));
+        all.push(Event { id: id(source, at, place), ..event });
     }
     all.reverse();
     all

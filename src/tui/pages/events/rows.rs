@@ -1,9 +1,8 @@
-//! The rows of a list of events. An operation is one row, and an incident has its rows below a
-//! heading.
+//! The rows of a list of events. An incident has its rows below a heading.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
@@ -11,8 +10,9 @@ use unicode_width::UnicodeWidthStr;
 use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{Event, EventKind};
-use crate::model::cluster::{Advice, DropletId, ScalingRecord};
+use crate::control::worker::{Event, EventKind, Topic};
+use crate::model::cluster::{Advice, DropletId, ScalingRecord, advise};
+use crate::model::findings::Level;
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
@@ -21,8 +21,8 @@ use crate::tui::widgets::{shorten, wrap};
 #[derive(Debug, Clone)]
 pub struct EventRow {
     pub event: Event,
-    /// The end of the operation that `event` starts.
-    pub end: Option<Event>,
+    /// The other events of the operation that `event` records or starts.
+    pub details: Vec<Event>,
     pub place: Place,
 }
 
@@ -43,9 +43,19 @@ struct Wording<'a> {
     extra: String,
 }
 
+impl<'a> Wording<'a> {
+    fn new(marked_by: &'a Event, text: Advice) -> Self {
+        Self { marked_by, text, extra: String::new() }
+    }
+}
+
+fn outcome(event: &Event) -> Option<&Outcome> {
+    if let EventKind::OperationEnded { outcome, .. } = &event.kind { Some(outcome) } else { None }
+}
+
 impl EventRow {
     pub fn new(event: Event) -> Self {
-        Self { event, end: None, place: Place::Alone }
+        Self { event, details: Vec::new(), place: Place::Alone }
     }
 
     pub fn incident(&self) -> Option<usize> {
@@ -56,38 +66,125 @@ impl EventRow {
     }
 
     pub fn events(&self) -> impl Iterator<Item = &Event> {
-        [&self.event].into_iter().chain(&self.end)
+        [&self.event].into_iter().chain(&self.details)
     }
 
     pub fn droplet(&self) -> Option<DropletId> {
-        self.events().find_map(|event| event.kind.droplet())
+        self.event.kind.droplet().or_else(|| self.end()?.kind.droplet())
+    }
+
+    /// Returns the time that the row's words are about.
+    pub fn at(&self) -> Timestamp {
+        match self.end() {
+            Some(end) if !self.is_record() && !self.tells_start() => end.at,
+            _ => self.event.at,
+        }
+    }
+
+    pub fn is_record(&self) -> bool {
+        matches!(
+            self.event.kind,
+            EventKind::Scaled(_) | EventKind::Worked { .. } | EventKind::Released { .. }
+        )
+    }
+
+    /// Returns true for an operation that continues another one.
+    pub fn is_recovery(&self) -> bool {
+        let EventKind::OperationStarted { kind, .. } = self.event.kind else { return false };
+        // The recording calls the removal of idle queue workers a scale-down.
+        kind.is_recovery() || self.event.topic == Some(Topic::Removal)
+    }
+
+    /// Returns the end that the operation has reported itself. Those of recoveries follow it.
+    pub fn end(&self) -> Option<&Event> {
+        self.details.iter().find(|event| outcome(event).is_some())
+    }
+
+    pub fn outcome(&self) -> Option<&Outcome> {
+        outcome(self.end()?)
+    }
+
+    /// Returns true for a scaling without a record that has succeeded. Its row is about its start.
+    fn tells_start(&self) -> bool {
+        let EventKind::OperationStarted { kind, .. } = self.event.kind else { return false };
+        matches!(kind.whole(), Kind::Up | Kind::Down)
+            && self.outcome().is_some_and(Outcome::is_done)
+    }
+
+    /// Returns the detail that says what is wrong with the operation, unless that has been resolved.
+    fn problem(&self) -> Option<&Event> {
+        let results = self.details.iter().filter(|event| event.level() != Level::Info);
+        let last = results.max_by_key(|event| event.at)?;
+        let is_addition = matches!(&self.event.kind, EventKind::Scaled(it) if it.to > it.from);
+        let is_undone = is_addition && last.topic == Some(Topic::Removal);
+        (last.level() >= Level::Warning || is_undone).then_some(last)
+    }
+
+    /// Returns true if the record itself has the reason of a failure.
+    fn is_failed_release(&self) -> bool {
+        matches!(self.event.kind, EventKind::Released { level: Level::Error, .. })
+    }
+
+    /// Returns the last thing that a scaling or a release has done to its droplets.
+    fn last_result(&self) -> String {
+        for event in self.details.iter().rev() {
+            match &event.kind {
+                EventKind::OperationEnded { outcome: Outcome::Done(result), .. } => {
+                    return result.plain();
+                }
+                EventKind::DropletsAdded { .. } => return event.text().plain(),
+                _ => {}
+            }
+        }
+        String::new()
     }
 
     fn wording(&self, context: &Context) -> Wording<'_> {
+        if !self.is_record() {
+            return self.wording_without_record(context);
+        }
+
+        let text = self.event.text();
+        let is_work = matches!(self.event.kind, EventKind::Worked { .. });
+        if self.is_failed_release() {
+            return Wording::new(&self.event, text);
+        }
+        if let Some(problem) = self.problem() {
+            let why = outcome(problem).map_or_else(|| problem.text(), Outcome::text);
+            let marked_by = if is_work { &self.event } else { problem };
+            return Wording::new(marked_by, advise!("{}: {}", text, why));
+        }
+        if !is_work {
+            return Wording { marked_by: &self.event, text, extra: self.last_result() };
+        }
+        Wording::new(&self.event, text)
+    }
+
+    fn wording_without_record(&self, context: &Context) -> Wording<'_> {
         let start = &self.event;
         let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
-            (&start.kind, &self.end)
+            (&start.kind, self.problem().or(self.end()))
         else {
-            // The row is a single event. A recovery mostly follows a harmless interruption.
+            // A recovery mostly follows a harmless interruption.
             let text = match &start.kind {
                 EventKind::OperationStarted { kind, .. } if *kind == Kind::Recover => {
                     "Continuing an earlier operation".into()
                 }
                 _ => start.text(),
             };
-            return Wording { marked_by: start, text, extra: String::new() };
+            return Wording::new(start, text);
         };
-        let EventKind::OperationEnded { outcome: Outcome::Done(result), .. } = &end.kind else {
+        let Some(Outcome::Done(result)) = outcome(end) else {
             // The operation has not succeeded, and its end says why.
-            return Wording { marked_by: end, text: end.text(), extra: String::new() };
+            return Wording::new(end, end.text());
         };
 
         let sentence = |text: Advice| text.into_sentence(context.cluster.observation());
-        if matches!(kind.whole(), Kind::Up | Kind::Down) {
-            Wording { marked_by: start, text: sentence(reason.clone()), extra: result.plain() }
+        if self.tells_start() {
+            Wording { marked_by: start, text: sentence(reason.clone()), extra: self.last_result() }
         } else if *kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
-            Wording { marked_by: end, text: sentence(result.into()), extra: String::new() }
+            Wording::new(end, sentence(result.into()))
         } else {
             Wording { marked_by: end, text: sentence(result.into()), extra: reason.plain() }
         }
@@ -122,17 +219,18 @@ impl EventRow {
 
     /// Returns two lines for a failed operation that does not fit in one, because its reason comes last.
     pub fn wrapped_failure(&self, context: &Context, width: u16) -> Option<[Line<'static>; 2]> {
-        let end = self.end.as_ref().unwrap_or(&self.event);
+        let last = self.problem().unwrap_or(&self.event);
         let has_failed =
-            matches!(end.kind, EventKind::OperationEnded { outcome: Outcome::Failed(_), .. });
+            matches!(outcome(last), Some(Outcome::Failed(_))) || self.is_failed_release();
         if !has_failed || self.event.count > 1 {
             return None;
         }
 
         let theme = context.theme();
-        let mut first = self.prefix(end, context);
+        let Wording { marked_by, text, .. } = self.wording(context);
+        let mut first = self.prefix(marked_by, context);
         let free_width = usize::from(width).saturating_sub(first.width());
-        let mut text = context.highlight(context.complete(end.text()));
+        let mut text = context.highlight(context.complete(text.cleaned()));
         // `wrap` would take the first span for a label, and indent the rest by its width.
         text.spans.insert(0, Span::raw(""));
         let wrapped = wrap(&text, u16::try_from(free_width).ok()?);
@@ -157,7 +255,7 @@ impl EventRow {
         let theme = context.theme();
         let (symbol, style) = symbol(context, marked_by);
 
-        let time = clock_or_day(self.event.at, context.now, &context.options.zone);
+        let time = clock_or_day(self.at(), context.now, &context.options.zone);
         let mut line = Line::from(Span::styled(format!("{time} "), theme.label));
         if matches!(self.place, Place::Within(_)) {
             line.push_span(Span::styled("│ ", theme.border));
@@ -185,36 +283,15 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
     }
 }
 
-/// Joins the end of each operation to its start. Events and rows are the newest first.
-pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow> {
-    let newest_first: Vec<Event> = events.into_iter().collect();
-
-    let mut rows = Vec::<EventRow>::new();
-    let mut row_of_running = BTreeMap::<Kind, usize>::new();
-    for event in newest_first.into_iter().rev() {
-        if let EventKind::OperationEnded { kind, .. } = &event.kind
-            && let Some(index) = row_of_running.remove(&kind.whole())
-        {
-            rows[index].end = Some(event);
-            continue;
-        }
-
-        if let EventKind::OperationStarted { kind, .. } = &event.kind {
-            row_of_running.insert(kind.whole(), rows.len());
-        }
-        rows.push(EventRow::new(event));
-    }
-
-    rows.reverse();
-    rows
-}
-
 /// Puts the rows of each incident below its heading. Its steps replace the findings that say the
-/// same.
+/// same, but the row of a release replaces the step for its start.
 pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
+    let releases = rows.iter().filter(|row| matches!(row.event.kind, EventKind::Released { .. }));
+    let release_starts: Vec<Timestamp> = releases.map(EventRow::at).collect();
+
     let mut all = Vec::with_capacity(rows.len());
     for row in rows {
-        let second = row.event.at.as_second();
+        let second = row.at().as_second();
         let started = incidents.partition_point(|it| it.period[0].as_second() <= second);
         // A finding can come after the end of its incident, and even within the next one.
         let mut recent = incidents[..started].iter().rev().take(2);
@@ -233,15 +310,18 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
     for (index, incident) in incidents.iter().enumerate() {
         all.push(EventRow { place: Place::Heading(index), ..EventRow::new(heading(incident)) });
         for step in steps(incident) {
+            if step.level() == Level::Info && release_starts.contains(&step.at) {
+                continue;
+            }
             all.push(EventRow { place: Place::Within(index), ..EventRow::new(step) });
         }
     }
 
     // The newest comes first. An incident is sorted as one block, with its heading on top.
     all.sort_by_key(|row| {
-        let block_time = row.incident().map_or(row.event.at, |index| incidents[index].at);
+        let block_time = row.incident().map_or(row.at(), |index| incidents[index].at);
         let is_heading = matches!(row.place, Place::Heading(_));
-        Reverse((block_time.as_second(), row.incident(), is_heading, row.event.at.as_second()))
+        Reverse((block_time.as_second(), row.incident(), is_heading, row.at().as_second()))
     });
     all
 }

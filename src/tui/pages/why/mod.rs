@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::events::last_event_lines;
 use crate::config::keymap::KeyAction;
+use crate::control::scaling::Kind;
 use crate::control::worker::{Event, EventKind};
 use crate::model::findings::Level;
 use crate::model::policy::{Rule, ScalingAction};
@@ -102,6 +103,9 @@ fn problem_list(page: &WhyPage, context: &Context) -> Panel {
 fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
     let is_change = |event: &Event| match &event.kind {
         EventKind::OperationStarted { kind, .. } => kind.direction() != ScalingAction::NoChange,
+        EventKind::Worked { record, .. } => {
+            Kind::from(record.task).direction() != ScalingAction::NoChange
+        }
         kind => matches!(kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }),
     };
     Panel::new("Last changes", last_event_lines(context, (width, count), is_change))

@@ -2,7 +2,7 @@
 //! problems, so no other event would report their end.
 
 use crate::control::scaling::Kind;
-use crate::control::worker::control_loop::event::{EventKind, MAX_LAG};
+use crate::control::worker::control_loop::event::{EventKind, MAX_LAG, NewEvent, Topic};
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::model::cluster::{advise, elapsed};
@@ -10,23 +10,22 @@ use crate::model::findings::{Finding, FindingKind};
 use crate::model::release::describe_end_briefly;
 
 /// Returns an event for each state that has ended. `previous` is from before this evaluation.
-pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventKind> {
+pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEvent> {
     let observation = &evaluation.observation;
     let mut events = Vec::new();
 
     let was_releasing = previous.observation().is_some_and(|seen| seen.releasing.is_some());
     if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
         let end = describe_end_briefly(observation, &previous.spec);
-        // Word this differently from the releasing process. Otherwise a shared recording would keep
-        // only one of the two events, possibly the hidden one.
-        events.push(EventKind::done_elsewhere(None, advise!("The release has ended: {}", end)));
+        let kind = EventKind::done_elsewhere(None, advise!("The release has ended: {}", end));
+        events.push(kind.about(Some(Topic::ReleaseStep)));
     }
 
     let has_pause_ended =
         previous.findings().iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
     if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
         let text = "Autoscaling is no longer paused".to_owned();
-        events.push(EventKind::FindingResolved { droplet: None, text: text.into() });
+        events.push(EventKind::FindingResolved { droplet: None, text: text.into() }.into());
     }
 
     for finding in previous.findings() {
@@ -34,10 +33,11 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
             && let Some(member) = finding.droplet.and_then(|id| observation.member(id))
             && member.attached
             && !evaluation.findings.iter().any(|other| other.key() == finding.key())
-            && !has_run(previous, |kind| kind == Kind::Attach || kind.is_of_release())
+            && !has_run(previous, Kind::is_of_release)
         {
             let text = format!("{} is behind the load balancer again", member.droplet.name);
-            events.push(EventKind::FindingResolved { droplet: finding.droplet, text: text.into() });
+            let kind = EventKind::FindingResolved { droplet: finding.droplet, text: text.into() };
+            events.push(kind.about(Some(Topic::TakeOut)));
         }
     }
     events

@@ -115,7 +115,13 @@ impl Changes {
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));
-        events.extend(self.compare_findings(&findings, &evaluation.problems, situation));
+        for mut event in self.compare_findings(&findings, &evaluation.problems, situation) {
+            // A release adds and removes clones without a scaling record.
+            if observation.releasing.is_some() && event.topic.is_some_and(Topic::is_of_scaling) {
+                event.topic = Some(Topic::ReleaseStep);
+            }
+            events.push(event);
+        }
         events.extend(self.notices.compare(evaluation));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
@@ -176,7 +182,28 @@ impl Changes {
             member.is_draining() || was_surplus
         });
 
-        droplet_events(&added, &removed, &lost)
+        let mut events = Vec::new();
+        if !added.is_empty() {
+            let is_scaling = added.iter().all(|member| member.scaling_record(spec).is_some());
+            let kind = EventKind::DropletsAdded { droplets: ids(&added), names: names(&added) };
+            let is_of_release = has_released && added.iter().all(|it| it.role == Role::Clone);
+            let topic = if is_scaling {
+                Some(Topic::Addition)
+            } else {
+                is_of_release.then_some(Topic::ReleaseStep)
+            };
+            events.push(kind.about(topic));
+        }
+        if !removed.is_empty() {
+            let topic = if has_released { Topic::ReleaseStep } else { Topic::Removal };
+            let kind = EventKind::removed_elsewhere(&ids(&removed), &names(&removed));
+            events.push(kind.about(Some(topic)));
+        }
+        if !lost.is_empty() {
+            let kind = EventKind::DropletsRemoved { droplets: ids(&lost), names: names(&lost) };
+            events.push(kind.into());
+        }
+        events
     }
 
     /// Returns the members that `other` lacks, apart from those of our own operations.
@@ -290,8 +317,8 @@ impl Changes {
                 self.were_errors_unanswered = problems.are_errors_unanswered();
             }
             if problem.findings.iter().any(is_release) {
-                let event = NewEvent::from(EventKind::done_elsewhere(None, problem.what));
-                events.push(NewEvent { topic: Some(Topic::ReleaseStart), ..event });
+                let kind = EventKind::done_elsewhere(None, problem.what);
+                events.push(kind.about(Some(Topic::ReleaseStart)));
             } else {
                 events.push(NewEvent::of_problem(&problem));
             }
@@ -342,15 +369,14 @@ impl Changes {
         for group in group_findings(resolved) {
             let text = group.describe_end(self.were_errors_unanswered);
             let kind = EventKind::FindingResolved { droplet: group.only_droplet(), text };
-            events.push(NewEvent {
-                topic: group.findings().first().copied().and_then(Topic::of),
-                ..kind.into()
-            });
+            events.push(kind.about(group.findings().first().copied().and_then(Topic::of)));
         }
         for group in group_findings(gone) {
             let droplet = group.only_droplet();
             let text = advise!("{GONE}: {}", group.what());
-            events.push(EventKind::Finding { level: Level::Info, droplet, text }.into());
+            let topic = group.findings().first().copied().and_then(Topic::of);
+            let kind = EventKind::Finding { level: Level::Info, droplet, text };
+            events.push(kind.about(topic.filter(|topic| topic.is_of_scaling())));
         }
         events
     }
@@ -400,21 +426,6 @@ impl Changes {
 
 fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     observation.is_outdated(member, spec) || observation.renewal().is_some()
-}
-
-/// Reports droplets that were added, `removed` by another dropscale, or `lost` in any other way.
-fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<NewEvent> {
-    let mut events = Vec::new();
-    if !added.is_empty() {
-        events.push(EventKind::DropletsAdded { droplets: ids(added), names: names(added) }.into());
-    }
-    if !removed.is_empty() {
-        events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)).into());
-    }
-    if !lost.is_empty() {
-        events.push(EventKind::DropletsRemoved { droplets: ids(lost), names: names(lost) }.into());
-    }
-    events
 }
 
 fn ids(members: &[Member]) -> Vec<DropletId> {

@@ -466,7 +466,11 @@ impl<'a> ClusterTask<'a> {
             self.log(event);
         }
 
-        let mut events = find_ends(&self.state, evaluation);
+        for event in find_ends(&self.state, evaluation) {
+            self.log(event);
+        }
+
+        let mut events = Vec::new();
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
         if let Some(writer) = &self.shared.journal_writer

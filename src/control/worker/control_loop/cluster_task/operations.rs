@@ -13,10 +13,11 @@ use super::waiting::notice;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Reporter, Steering,
+    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Phase, Reporter,
+    Steering,
 };
 use crate::control::worker::command::WaitingChange;
-use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::control_loop::event::{EventKind, Topic};
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
@@ -247,11 +248,13 @@ impl ClusterTask<'_> {
         }
         // A release only logs the results of its steps.
         if !kind.is_of_release() {
-            self.log(EventKind::OperationStarted {
-                kind,
-                droplet: operation.change.droplet(),
-                reason: operation.reason(),
-            });
+            let droplet = operation.change.droplet();
+            let start = EventKind::OperationStarted { kind, droplet, reason: operation.reason() };
+            let topic = match self.state.observation() {
+                Some(seen) if kind.is_recovery() => Topic::of_recovery(seen, &self.state.spec),
+                _ => None,
+            };
+            self.log(start.about(topic));
         }
 
         let steering = self.controls.steering.for_next_operation();
@@ -313,7 +316,11 @@ impl ClusterTask<'_> {
         if kind == Kind::Deploy && !outcome.is_done() {
             self.changes.is_release_own = false;
         }
-        self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
+        let end = EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome };
+        // A recovery can undo an addition, and still succeed.
+        let mut phases = operation.clones.iter().flat_map(|clone| &clone.phases);
+        let has_removed = kind.is_recovery() && phases.any(|state| state.phase == Phase::Delete);
+        self.log(end.about(has_removed.then_some(Topic::Removal)));
     }
 
     /// Returns the kind that describes what an operation has actually done.

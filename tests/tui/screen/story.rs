@@ -1,0 +1,289 @@
+//! Each operation is the same row of the events in every interface, whichever process has run it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use crossterm::event::KeyCode;
+use dropscale::app::commands::outputs::CommandOutputs;
+use dropscale::cloud::RebootMethod;
+use dropscale::cluster::{DropletId, Nonce};
+use dropscale::control::journal::{Author, JournalWriter};
+use dropscale::control::recording::{Playback, RecordedPeriod, Recorder, record_state};
+use dropscale::scaling::{Change, Operation, RollingTask, Selection};
+use dropscale::tui::{Options, RecordedPast, fixtures};
+use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use futures::FutureExt;
+use jiff::Timestamp;
+use regex::Regex;
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use super::Screen;
+use crate::recording::cluster::{API, RETENTION};
+use crate::release::driver::{MINUTE, cluster};
+use crate::release::large::worker;
+use crate::scaling::bench::{Bench, EPOCH};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A process that runs operations, and two interfaces. One of them can read that process's recording.
+struct Machines {
+    bench: Bench,
+    actor: Handle,
+    watcher: Handle,
+    folder: TempDir,
+    recorder: Arc<Recorder>,
+    journal: Arc<JournalWriter>,
+}
+
+impl Machines {
+    async fn start(bench: Bench) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let journal = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+        let count = AtomicU64::new(1);
+        let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
+        let setup = Setup {
+            host: "ci-7".into(),
+            journal_writer: Some(Arc::clone(&journal)),
+            ..Setup::new(vec![setup_of(&bench)], nonces)
+        };
+        let actor = start(bench.cloud(5), bench.cloud(5).hooks(), setup);
+        let watcher = worker(&bench, false);
+        let recorder = Arc::new(Recorder::new(folder.path(), API, "actor", RETENTION));
+        tokio::spawn(record_state(Arc::clone(&recorder), actor.state.clone()));
+        sleep(SECOND * 30).await;
+        Self { bench, actor, watcher, folder, recorder, journal }
+    }
+
+    fn id(&self, name: &str) -> DropletId {
+        DropletId(self.bench.by_hand(name, |_, id| id))
+    }
+
+    async fn run(&self, change: Change, time: Duration) {
+        let operation = Operation::requested(change);
+        self.actor.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
+        sleep(time).await;
+    }
+
+    fn screen(&self, handle: &Handle) -> Screen {
+        let options = Options { clock: Arc::new(self.bench.clock), ..fixtures::options() };
+        let published = AppState::clone(&handle.state.borrow());
+        let mut screen = Screen::of_published(published, options, (200, 60));
+        screen.keys("e");
+        screen
+    }
+
+    fn screen_with_recording(&self) -> Screen {
+        let state = Arc::clone(&self.watcher.state.borrow());
+        let cluster = &state.clusters[0];
+        let account = cluster.observation().unwrap().account_id.as_deref();
+        self.recorder.flush(MINUTE);
+        let mut period = RecordedPeriod::default();
+        period.read(self.folder.path(), self.recorder.key("web", account), [0, i64::MAX]).unwrap();
+
+        let replay = Arc::new(Playback::new(&period, &cluster.history, "watcher"));
+        let mut screen = self.screen(&self.watcher);
+        screen.app.set_past(RecordedPast { replay, ..RecordedPast::default() });
+        screen.draw();
+        screen
+    }
+
+    /// Returns the columns WHAT, DROPLET, RESULT and BY of `history`, from the start of the test on:
+    /// first on the machine that has run the operations, and then on another one.
+    async fn histories(&self) -> [Vec<[String; 4]>; 2] {
+        // A flush gives up after half a second, so only a shorter one is known to be complete.
+        loop {
+            let start = Instant::now();
+            self.journal.flush();
+            if start.elapsed() < SECOND / 2 {
+                break;
+            }
+        }
+        let elsewhere = tempfile::tempdir().unwrap();
+        [self.history(self.folder.path()).await, self.history(elsewhere.path()).await]
+    }
+
+    async fn history(&self, folder: &Path) -> Vec<[String; 4]> {
+        let setup = setup_of(&self.bench);
+        let table = CommandOutputs::history(&self.bench.cloud(2), &setup, folder).await.unwrap();
+        let start = Timestamp::from_second(EPOCH).unwrap().strftime("%F %TZ").to_string();
+        let gap = Regex::new("  +").unwrap();
+        let rows = table.lines().skip(1).map(|line| gap.split(line.trim()).collect::<Vec<_>>());
+        rows.filter(|cells| cells[0] > start.as_str())
+            .map(|cells| [cells[1], cells[2], cells[3], cells[cells.len() - 1]].map(str::to_owned))
+            .collect()
+    }
+
+    /// Returns the rows on which all interfaces agree, including one that opens now.
+    async fn common_rows(&self) -> Vec<Row> {
+        let late = worker(&self.bench, false);
+        sleep(MINUTE).await;
+        let common = rows(&self.screen(&late));
+        for screen in
+            [self.screen(&self.actor), self.screen(&self.watcher), self.screen_with_recording()]
+        {
+            assert_eq!(rows(&screen), common, "{}", screen.text());
+        }
+        common
+    }
+}
+
+fn setup_of(bench: &Bench) -> ClusterSetup {
+    ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto: false }
+}
+
+#[derive(Debug, PartialEq)]
+struct Row {
+    time: String,
+    /// The symbol and the text.
+    text: String,
+}
+
+/// Returns the rows, the oldest first, without what a process adds after a gap or to a failure.
+fn rows(screen: &Screen) -> Vec<Row> {
+    let pattern = Regex::new("([0-9:]{8}) (✗ [^:]*?|[✓·!▲▼] .*?)(?:  |: the |: [0-9]|│)").unwrap();
+    let text = screen.text();
+    let mut rows: Vec<Row> = pattern
+        .captures_iter(&text)
+        .map(|row| Row { time: row[1].to_owned(), text: row[2].to_owned() })
+        .collect();
+    rows.reverse();
+    rows
+}
+
+fn texts(rows: &[Row]) -> Vec<&str> {
+    rows.iter().map(|row| row.text.as_str()).collect()
+}
+
+/// Returns a cluster of four droplets whose health is known as late as at DigitalOcean.
+fn at_real_pace(settings: &str) -> Bench {
+    let mut bench = Bench::new(&format!("history = '20m'\ncluster.clones = 3\n{settings}"));
+    Arc::make_mut(&mut bench.spec).timing.metrics_step = MINUTE * 2;
+    let policy = bench.configure();
+    policy.max = 9;
+    policy.scale_down.clear();
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn an_interface_that_opens_during_an_addition_lists_no_loss() {
+    for seconds in [60, 80, 100, 120, 160, 200, 240] {
+        let machines = Machines::start(at_real_pace("")).await;
+        machines.run(Change::Up(3), SECOND * seconds).await;
+        let late = worker(&machines.bench, false);
+        sleep(MINUTE * 8).await;
+        let rows = rows(&machines.screen(&late));
+        assert_eq!(
+            texts(&rows),
+            ["▲ 4 → 7 droplets: requested by hand (ci-7)"],
+            "after {seconds}s"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn clones_that_are_confirmed_late_are_one_row() {
+    let machines = Machines::start(at_real_pace("load_balancer.healthy_after = '7m'")).await;
+    machines.run(Change::Up(3), MINUTE * 16).await;
+    let rows = machines.common_rows().await;
+    assert_eq!(
+        texts(&rows),
+        ["▲ 0 → 4 droplets serving", "▲ 4 → 7 droplets: requested by hand (ci-7)"]
+    );
+
+    let mut screen = machines.screen(&machines.actor);
+    screen.press(KeyCode::Enter);
+    screen.expect("Recovery finished");
+
+    let [own, others] = machines.histories().await;
+    assert!(
+        matches!(&own[..], [[what, _, result, _]] if what == "up" && result.starts_with("done")),
+        "{own:?}"
+    );
+    assert_eq!(others, [["up", "web004, web005, web006", "4 → 7 droplets", "ci-7"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_is_one_row() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
+    assert_eq!(
+        texts(&machines.common_rows().await),
+        ["▼ 3 → 2 droplets: requested by hand (ci-7)"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn taking_a_droplet_out_and_putting_it_back_are_one_row_each() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.run(Change::Detach(machines.id("web001")), MINUTE).await;
+    assert_eq!(texts(&machines.common_rows().await), ["✓ ci-7 has taken web001 out"]);
+
+    machines.run(Change::Attach(machines.id("web001")), MINUTE).await;
+    let rows = machines.common_rows().await;
+    assert_eq!(texts(&rows), ["✓ ci-7 has taken web001 out", "✓ ci-7 has put web001 back"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reboot_has_its_row_everywhere_and_is_done_at_the_time_of_its_end() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.run(Change::Reboot(machines.id("web001"), RebootMethod::Graceful), MINUTE * 4).await;
+    let rows = machines.common_rows().await;
+    assert_eq!(texts(&rows), ["✓ ci-7 has rebooted web001"]);
+
+    let ended_at = machines.actor.state.borrow().clusters[0].operation.as_ref().unwrap().ended_at;
+    let end = fixtures::options().zone.to_datetime(ended_at.unwrap()).time();
+    let distance = end.duration_since(rows[0].time.parse().unwrap());
+    assert!(distance.unsigned_abs() < SECOND * 5, "{rows:?}, {end}");
+
+    let [own, others] = machines.histories().await;
+    for rows in [&own, &others] {
+        let [[what, droplet, result, _]] = &rows[..] else { panic!("{rows:?}") };
+        assert!(what == "reboot" && droplet == "web001" && result.starts_with("done"), "{rows:?}");
+    }
+    assert_eq!(others[0][3], "ci-7");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_command_is_one_row_and_its_process_adds_the_reason() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let run = Arc::new(|_| async { false }.boxed());
+    let task = RollingTask { droplets: vec![machines.id("web001")], run };
+    machines.run(Change::Roll(task), MINUTE * 2).await;
+    let rows = machines.common_rows().await;
+    assert_eq!(texts(&rows), ["✗ ci-7 failed to run a command on web001"]);
+    machines.screen(&machines.actor).expect("stays outside the load balancer");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_is_one_row_with_its_verdict() {
+    for (version, row) in
+        [("a", "✓ Release of a by ci-7 took "), ("bad", "✗ Release of bad by ci-7 failed")]
+    {
+        let machines = Machines::start(cluster(2, "")).await;
+        machines.run(Change::Deploy(machines.bench.request(version).await), MINUTE * 15).await;
+        let late = worker(&machines.bench, false);
+        sleep(MINUTE).await;
+
+        let mut screens =
+            Vec::from([&machines.actor, &machines.watcher, &late].map(|it| machines.screen(it)));
+        screens.push(machines.screen_with_recording());
+        for screen in screens {
+            // The errors of a bad version are no operation, and neither is an outdated base droplet.
+            let rows = rows(&screen);
+            let mut texts = texts(&rows);
+            texts.retain(|text| {
+                text.contains("Release")
+                    || text.contains("released")
+                    || text.contains("release has")
+                    || text.contains("web00")
+            });
+            assert!(matches!(texts[..], [only] if only.starts_with(row)), "{}", screen.text());
+        }
+    }
+}
