@@ -138,6 +138,10 @@ impl CurrentWork<'_> {
             && self.droplets.iter().any(|member| observation.is_moved_by_release(member))
     }
 
+    fn is_between_steps(&self) -> bool {
+        matches!(self.kind, WorkKind::AfterTask(_) | WorkKind::Replace)
+    }
+
     fn passed(&self, observation: &Observation) -> Duration {
         // An addition can get further clones while it runs.
         let newest_clone = self.droplets.last().filter(|_| self.kind == WorkKind::Add);
@@ -169,6 +173,15 @@ impl Observation {
             {
                 all.push(work);
             }
+        }
+
+        // The next step of a series has the lock for some seconds before it says what it does.
+        if let [locked, waiting @ ..] = &all[..]
+            && locked.kind == WorkKind::Unknown
+            && locked.droplets.is_empty()
+            && waiting.iter().any(|work| work.host == locked.host && work.is_between_steps())
+        {
+            all.remove(0);
         }
         all
     }
@@ -212,8 +225,11 @@ impl Observation {
         if !rolling.is_empty() {
             // Only a recovery works on droplets that a recorded operation has left outside.
             let is_left_over = |member: &&Member| {
-                let record = self.last_work_on(member);
-                record.is_some_and(|it| it.end.is_none_or(|end| end.result != WorkResult::Done))
+                let Some(record) = self.last_work_on(member) else { return false };
+                // A reboot that was interrupted during its check is done, but leaves its tags.
+                record.end.is_none_or(|end| {
+                    end.result != WorkResult::Done || elapsed(end.at, self.at) <= Lock::LEASE
+                })
             };
             let is_recovery = rolling.iter().all(is_left_over);
             let kind = if is_recovery { WorkKind::Task(Task::Attach) } else { WorkKind::Unknown };

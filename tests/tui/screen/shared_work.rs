@@ -92,7 +92,8 @@ async fn a_series_of_reboots_shows_its_machine_its_droplet_and_its_progress() {
 
     expect_in_both(&seen, r"ci-7 is rebooting web001 +\(?2 of 3, about \d+m left");
     expect_in_both(&seen, r"web001 .*rebooting");
-    for text in seen.concat() {
+    // Nothing announces the first step during the seconds in which it takes the lock.
+    for text in seen[1..].concat() {
         assert!(!text.contains("unhealthy") && !text.contains("is working on"), "{text}");
     }
 
