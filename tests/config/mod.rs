@@ -279,8 +279,8 @@ fn every_setting_in_the_file_is_applied() {
     assert_eq!(web.spec.timing.boot, Timing::default().boot);
     let keys = config.keymap.markdown();
     assert!(
-        keys.contains("| `ctrl-u` `f2` | Add a droplet")
-            && keys.contains("| `u` | Refresh the data"),
+        keys.contains("| `ctrl-u` `f2` | Scale up: add a droplet")
+            && keys.contains("| `u` | Refresh: read the data again"),
         "{keys}"
     );
     assert_eq!(setting(&config.settings, "keys.scale_up").value, "ctrl-u, F2");

@@ -184,10 +184,11 @@ async fn droplets_that_a_surge_outgrows_are_not_called_useless() {
 #[tokio::test(start_paused = true)]
 async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
     let screens = play(DEFAULT_SEED, &[(3, "Ve")], 45).await;
-    let rejected: Vec<_> = screens.iter().filter(|it| it.contains("web-v3 is rejected")).collect();
+    let rejected: Vec<_> =
+        screens.iter().filter(|it| it.contains("web-v3 by bastion failed")).collect();
     assert!(!rejected.is_empty());
     for screen in rejected {
-        assert!(screen.contains("% before. Its rollback starts"), "{screen}");
+        assert!(screen.contains("server errors, 0.0% before"), "{screen}");
     }
 }
 

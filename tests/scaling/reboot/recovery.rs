@@ -83,7 +83,12 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
         };
         let (operation, ()) =
             tokio::join!(Box::pin(scaler.operate(bench.observer(&cloud), requested, report)), stop);
-        assert_failed(&operation, "To put it back now, run `dropscale doctor --fix`");
+        if phase == Phase::Health {
+            let outcome = operation.outcome.unwrap();
+            assert!(outcome.is_done() && outcome.text().plain().contains("not awaited"));
+        } else {
+            assert_failed(&operation, "To put it back now, run `dropscale doctor --fix`");
+        }
         bench.serve_for(MINUTE * 5).await;
         assert_eq!(bench.droplets(), before, "{settings} {phase:?}");
     }
