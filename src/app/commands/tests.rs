@@ -57,6 +57,7 @@ impl Scene {
         let member = |id, name: &str, role| Member {
             replaces: None,
             failing_since: None,
+            is_returning: false,
             droplet: droplet(id, name),
             role,
             attached: true,

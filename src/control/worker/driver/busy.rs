@@ -15,12 +15,29 @@ use crate::model::policy::Refusal;
 
 pub(crate) const LONGEST_WAIT_FOR_AUTOSCALING: Duration = Duration::from_secs(30 * 60);
 
+/// How far autoscaling has to get.
+#[derive(Clone, Copy)]
+enum Until {
+    Unlocked,
+    /// Its new clones have arrived too.
+    Finished,
+}
+
+impl Until {
+    fn is_reached(self, situation: Situation<'_>) -> bool {
+        match self {
+            Self::Unlocked => !situation.is_locked_by_autoscaling(),
+            Self::Finished => !situation.is_autoscaling_busy(),
+        }
+    }
+}
+
 impl Driver<'_> {
     /// Returns the cluster at a moment when autoscaling is not busy.
     pub(crate) async fn evaluate_after_autoscaling(&mut self) -> Result<Evaluation, DriverError> {
         let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
         loop {
-            self.wait_for_autoscaling(deadline, |it| it.is_autoscaling_busy()).await?;
+            self.wait_for_autoscaling(deadline, Until::Finished).await?;
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
                 Ok(evaluation) => {
                     let situation = evaluation.situation(&self.controller.spec);
@@ -49,7 +66,7 @@ impl Driver<'_> {
         let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
         loop {
             self.is_current = false;
-            self.wait_for_autoscaling(deadline, |it| it.is_locked_by_autoscaling()).await?;
+            self.wait_for_autoscaling(deadline, Until::Unlocked).await?;
             let is_locked_by_others =
                 self.observation.as_ref().is_some_and(|it| it.lock().is_some());
 
@@ -63,11 +80,11 @@ impl Driver<'_> {
         }
     }
 
-    /// Waits while `is_busy` holds. At the deadline, only a lock is a reason to refuse.
+    /// Waits for autoscaling. At the deadline, only a lock is a reason to refuse.
     async fn wait_for_autoscaling(
         &mut self,
         deadline: Instant,
-        is_busy: fn(Situation<'_>) -> bool,
+        until: Until,
     ) -> Result<(), DriverError> {
         let spec = Arc::clone(&self.controller.spec);
         let longest = format_duration(LONGEST_WAIT_FOR_AUTOSCALING);
@@ -75,7 +92,11 @@ impl Driver<'_> {
         loop {
             let Some(observation) = self.read_droplets().await? else { continue };
             let policy = self.controller.policy.in_force(&observation);
-            if !is_busy(Situation { observation: &observation, spec: &spec, policy: &policy }) {
+            if until.is_reached(Situation {
+                observation: &observation,
+                spec: &spec,
+                policy: &policy,
+            }) {
                 if !was_busy {
                     return Ok(());
                 }
