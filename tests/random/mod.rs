@@ -3,6 +3,7 @@
 
 pub mod actors;
 pub mod advice;
+mod agreement;
 mod broken_promises;
 mod faults;
 mod incidents;

@@ -8,8 +8,8 @@ use dropscale::cluster::DropletSeries;
 use dropscale::simulator::{ApiFault, RequestKind};
 use tokio::time::sleep;
 
-use super::agreement::contradiction_with;
 use super::causes::{causes, causes_after};
+use super::consistency::contradiction_with;
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::outputs::{end_without_scaling, moments, visits};
 use super::run::{MINUTE, Outcome, run_with, run_with_notifications};

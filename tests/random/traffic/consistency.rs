@@ -200,7 +200,7 @@ fn score_marks(seeds: Vec<u64>) -> MarkScore {
 #[ignore = "slow: .ci/run runs it"]
 fn along_random_days_the_outputs_agree_and_the_marks_hold() {
     let seeds: Vec<u64> = (1994..2006).collect();
-    try_seeds(seeds.clone(), try_outputs, "many_seeds_of_agreement");
+    try_seeds(seeds.clone(), try_outputs, "many_seeds_of_consistency");
     assert_eq!(score_marks(seeds).wrong, 0);
 }
 
@@ -227,14 +227,14 @@ fn all_outputs_of_a_control_loop_name_the_cause_that_it_has_kept() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_outputs_agree_in_a_large_cluster_and_beyond_its_capacity() {
-    try_seeds(vec![4, 11, 101], try_outputs, "many_seeds_of_agreement");
+    try_seeds(vec![4, 11, 101], try_outputs, "many_seeds_of_consistency");
 }
 
 /// A sample arrives after the control loop has read, and a removal concerns a clone that does not serve.
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_outputs_agree_with_late_metrics() {
-    try_seeds(vec![90_005, 90_007, 90_043], try_outputs, "many_seeds_of_agreement");
+    try_seeds(vec![90_005, 90_007, 90_043], try_outputs, "many_seeds_of_consistency");
 }
 
 #[test]
@@ -415,8 +415,8 @@ mod nightly {
 
     #[test]
     #[ignore = "takes many minutes"]
-    fn many_seeds_of_agreement() {
-        try_seeds(chosen_seeds(), try_outputs, "many_seeds_of_agreement");
+    fn many_seeds_of_consistency() {
+        try_seeds(chosen_seeds(), try_outputs, "many_seeds_of_consistency");
     }
 }
 

@@ -1,0 +1,205 @@
+//! The CI job, which runs the loops of the commands one after another.
+
+use std::cell::RefCell;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cloud::RebootMethod;
+use dropscale::cluster::{Droplet, DropletId, Observation};
+use dropscale::control::next::Goal;
+use dropscale::scaling::{Change, Operation, Origin, RollingTask, Selection};
+use dropscale::worker::{Driver, RebootSeries, Replacement, cancelled_by};
+use futures::FutureExt;
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep};
+
+use super::machine::Program;
+use super::plan::{Errand, Job, Mishap, Plan};
+use super::truth::{Fault, SAMPLE_INTERVAL, Sequence, Truth};
+use super::words::Verb;
+use crate::random::traffic::run::{MINUTE, Stage};
+
+/// How long the command of `run --rolling` takes on each droplet.
+const COMMAND_TIME: Duration = Duration::from_secs(50);
+
+pub struct CiJob<'a> {
+    pub stage: &'a Stage,
+    pub program: &'a Program,
+    pub truth: &'a RefCell<Truth>,
+}
+
+impl CiJob<'_> {
+    pub async fn run(&self, plan: &Plan) {
+        let started_at = Instant::now();
+        for errand in &plan.errands {
+            sleep(errand.pause).await;
+            if started_at.elapsed() > plan.last_start() {
+                return;
+            }
+            Box::pin(self.run_errand(errand)).await;
+        }
+    }
+
+    async fn run_errand(&self, errand: &Errand) {
+        let evaluation = self.program.controller(self.stage).evaluate().await.unwrap();
+        let observation = &evaluation.observation;
+        let clones = &observation.members[1..];
+        let clone = &clones[errand.clone % clones.len()].droplet;
+        let mishap = errand.mishap;
+
+        match errand.job {
+            Job::ScaleUp(count) => self.request(Change::Up(count), mishap).await,
+            Job::ScaleDown => self.request(Change::Down(Selection::Count(1)), mishap).await,
+            Job::DetachAndAttach => {
+                self.request(Change::Detach(clone.id), None).await;
+                sleep(MINUTE * 3).await;
+                self.request(Change::Attach(clone.id), mishap).await;
+            }
+            Job::PowerOn => {
+                self.note_fault(clone);
+                self.stage.cloud.world().with(|world| world.power_off(clone.id.0));
+                sleep(MINUTE * 3).await;
+                self.request(Change::PowerOn(clone.id), mishap).await;
+            }
+            Job::Reboot => {
+                let reboot = self.request(Change::Reboot(clone.id, RebootMethod::Graceful), mishap);
+                self.breaking(clone, mishap, reboot).await;
+            }
+            Job::RebootAll => {
+                self.breaking(clone, mishap, self.reboot_all(observation, mishap)).await
+            }
+            Job::RunRolling => self.run_rolling(observation, clone, mishap).await,
+            Job::Replace => self.replace(clone, mishap).await,
+        }
+    }
+
+    async fn request(&self, change: Change, mishap: Option<Mishap>) {
+        let origin = Origin::Command { required_count: None, shortfall: None };
+        let goal = Goal::Request(Operation { change, origin });
+        let adds = matches!(&goal, Goal::Request(Operation { change: Change::Up(_), .. }));
+        self.drive(mishap, async |driver| {
+            if let Some(mut state) = driver.pursue(&goal).await.1.pop()
+                && adds
+            {
+                driver.finish_addition(&mut state).await.ok();
+            }
+        })
+        .await;
+    }
+
+    async fn reboot_all(&self, observation: &Observation, mishap: Option<Mishap>) {
+        let mut series = RebootSeries::default();
+        for member in observation.members.iter().rev() {
+            series.add(member);
+        }
+        let droplets: Vec<DropletId> = series.waiting.iter().map(|droplet| droplet.id).collect();
+        let reboot = self.drive(mishap, async |driver| {
+            driver.reboot_series(&mut series, RebootMethod::Graceful).await.ok();
+        });
+        self.in_sequence(Verb::Reboot, &droplets, reboot).await;
+    }
+
+    async fn run_rolling(
+        &self,
+        observation: &Observation,
+        clone: &Droplet,
+        mishap: Option<Mishap>,
+    ) {
+        let mut failing = None;
+        if mishap == Some(Mishap::BrokenDroplet) {
+            self.note_fault(clone);
+            failing = Some(clone.id);
+        }
+        let command = move |droplet: Droplet| {
+            sleep(COMMAND_TIME).map(move |()| Some(droplet.id) != failing).boxed()
+        };
+
+        let mut droplets: Vec<DropletId> = observation.serving().map(|it| it.droplet.id).collect();
+        droplets.reverse();
+        let batch = |id: &DropletId| RollingTask { droplets: vec![*id], run: Arc::new(command) };
+        let batches: Vec<RollingTask> = droplets.iter().map(batch).collect();
+        let roll = self.drive(mishap, async |driver| {
+            driver.roll_batches(&batches).await.ok();
+        });
+        self.in_sequence(Verb::Run, &droplets, roll).await;
+    }
+
+    async fn replace(&self, clone: &Droplet, mishap: Option<Mishap>) {
+        let mut replacement = Replacement::new(clone.clone(), false);
+        let replace = self.drive(mishap, async |driver| {
+            driver.replace_clone(&mut replacement, &|_| {}).await.ok();
+        });
+        self.in_sequence(Verb::Replace, &[clone.id], replace).await;
+    }
+
+    /// Runs one command. Its result is read from the history file later.
+    async fn drive(&self, mishap: Option<Mishap>, work: impl AsyncFnOnce(&mut Driver<'_>)) {
+        let interruption = async {
+            match mishap {
+                Some(Mishap::Interruption(after)) => sleep(after).await,
+                _ => pending().await,
+            }
+        };
+        let mut controller = self.program.controller(self.stage);
+        let command = async |stop| {
+            Box::pin(work(&mut Driver::new(&mut controller, &|_| {}, Arc::new(|_| {}), stop)))
+                .await;
+        };
+        cancelled_by(interruption, command).await;
+    }
+
+    async fn in_sequence(
+        &self,
+        verb: Verb,
+        droplets: &[DropletId],
+        work: impl Future<Output = ()>,
+    ) {
+        let started_at = self.now();
+        let index = self.truth.borrow().sequences.len();
+        self.truth.borrow_mut().sequences.push(Sequence {
+            verb,
+            process: self.program.process,
+            period: started_at..=Timestamp::MAX,
+            droplets: droplets.iter().map(|id| id.0).collect(),
+        });
+        Box::pin(work).await;
+        self.truth.borrow_mut().sequences[index].period = started_at..=self.now();
+    }
+
+    /// Breaks the clone's application when the work reboots it, if that is the mishap.
+    async fn breaking(
+        &self,
+        clone: &Droplet,
+        mishap: Option<Mishap>,
+        work: impl Future<Output = ()>,
+    ) {
+        let world = self.stage.cloud.world();
+        let count_actions = || world.with(|it| it.actions(clone.id.0).map_or(0, |all| all.len()));
+        let actions_before = count_actions();
+        let sabotage = async {
+            if mishap == Some(Mishap::BrokenDroplet) {
+                while count_actions() <= actions_before {
+                    sleep(SAMPLE_INTERVAL).await;
+                }
+                self.note_fault(clone);
+                world.with(|world| world.set_unhealthy(clone.id.0, true));
+            }
+            pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = Box::pin(work) => {}
+            () = sabotage => {}
+        }
+    }
+
+    fn note_fault(&self, clone: &Droplet) {
+        let fault = Fault { droplet: clone.id.0, name: clone.name.clone(), at: self.now() };
+        self.truth.borrow_mut().faults.push(fault);
+    }
+
+    fn now(&self) -> Timestamp {
+        self.stage.cloud.world().clock().now()
+    }
+}

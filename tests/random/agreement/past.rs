@@ -1,0 +1,246 @@
+//! The laws of the story afterwards: the rows of Events and of `history`.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use regex::Regex;
+
+use super::run::Story;
+use super::truth::{Ending, Operation, Period, Truth};
+use super::words::{Row, Verb, pattern};
+use super::{Breach, Law};
+
+/// A row has whole seconds, and the simulator is only sampled.
+const PRECISION: Duration = Duration::from_secs(6);
+
+/// A process that only watches may note an operation this long after its end.
+const REFRESH_DELAY: Duration = Duration::from_secs(65);
+
+/// The load balancer's samples show a change within this time.
+const HEALTH_DELAY: Duration = Duration::from_secs(420);
+
+/// Words that only fit a droplet that gets requests.
+static SERVES: LazyLock<Regex> =
+    LazyLock::new(|| pattern("(?:is|are) (?:back in service|serving|healthy)"));
+
+/// Words that say that something is over.
+static IS_OVER: LazyLock<Regex> =
+    LazyLock::new(|| pattern("(?:was|were|has) (?:rebooted|removed|deleted)"));
+
+static HAS_FAILED: LazyLock<Regex> =
+    LazyLock::new(|| pattern("fail|interrupted|stopped|unfinished|did not"));
+
+/// Words about a change that has not started.
+static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| pattern("refused|cancelled|not started"));
+
+static IS_BOOKKEEPING: LazyLock<Regex> =
+    LazyLock::new(|| pattern("not confirmed|(?:interrupted|earlier) operation"));
+
+pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
+    let mut breaches = Vec::new();
+    let mut report = |law, problem: String| {
+        breaches.push(Breach { law, text: format!("{}: {problem}", story.title) });
+    };
+
+    let mut rows_of = vec![Vec::<&Row>::new(); truth.operations.len()];
+    for row in story.rows.iter().filter(|row| row.at >= truth.samples[0].at) {
+        let quote = format!("{} {:?}", row.at.strftime("%T"), row.text);
+        if is_end_of_series(row, truth) {
+            continue;
+        }
+        let indices = find_operations(row, truth);
+        for &index in &indices {
+            rows_of[index].push(row);
+            let operation = &truth.operations[index];
+            if let Err((law, problem)) = check_row(row, operation, story, truth) {
+                report(law, format!("{quote} {problem} [{operation}]"));
+            }
+        }
+        if indices.is_empty()
+            && let Err((law, problem)) = check_other_row(row, truth)
+        {
+            report(law, format!("{quote} {problem}"));
+        }
+    }
+
+    for (operation, rows) in truth.operations.iter().zip(&rows_of) {
+        if rows.is_empty() && needs_row(operation, truth) {
+            report(Law::MissingRow, format!("no row for [{operation}]"));
+        } else if rows.len() > 1 {
+            let texts: Vec<&str> = rows.iter().map(|row| row.text.as_str()).collect();
+            report(Law::OneRow, format!("{texts:?} are all about [{operation}]"));
+        }
+    }
+    breaches
+}
+
+/// Returns true for the row in which a command says why it has given up between two operations.
+fn is_end_of_series(row: &Row, truth: &Truth) -> bool {
+    truth.sequences.iter().any(|sequence| {
+        let is_at_end = row.at.duration_until(*sequence.period.end()).unsigned_abs() <= PRECISION;
+        let is_of_sequence =
+            row.claim.verb == Some(sequence.verb) && row.claim.host == Some(sequence.process.host);
+        is_at_end && is_of_sequence && row.text.contains("stopped: ")
+    })
+}
+
+/// Returns true if the operation has changed a droplet. A recovery may be a detail of another row.
+fn needs_row(operation: &Operation, truth: &Truth) -> bool {
+    let Some(verb) = operation.verb else { return false };
+    let has_changed = |id: &u64| truth.has_happened(verb, *id, &operation.period());
+    operation.ending.is_some() && operation.droplets.keys().any(has_changed)
+}
+
+/// Returns the operations that a row is about, by their indices: the nearest one for each droplet.
+fn find_operations(row: &Row, truth: &Truth) -> Vec<usize> {
+    let Some(verb) = row.claim.verb else { return Vec::new() };
+    let nearest = |name: Option<&String>| {
+        let mut candidates = Vec::new();
+        for (index, operation) in truth.operations.iter().enumerate() {
+            let has_verb = operation.verb.is_none_or(|own| verb.covers(own));
+            let has_droplet = name.is_none_or(|name| operation.has_droplet(name));
+            let is_near = row_period(operation, verb, truth).contains(&row.at);
+            if has_verb && has_droplet && is_near {
+                let distance = distance(row.at, &operation.period());
+                candidates.push((operation.verb.is_none(), distance, index));
+            }
+        }
+        candidates.into_iter().min().map(|(.., index)| index)
+    };
+
+    let mut indices: Vec<usize> =
+        row.claim.names.iter().filter_map(|it| nearest(Some(it))).collect();
+    // The row of a scaling may only name the droplet whose failure has caused it.
+    if indices.is_empty() && (row.claim.names.is_empty() || row.claim.counts.is_some()) {
+        indices.extend(nearest(None));
+    }
+    indices.sort_unstable();
+    indices.dedup();
+    if IS_REFUSAL.is_match(&row.text) {
+        // An operation can also be refused after it has done a part, and then names its droplets.
+        let is_refused = |index: &usize| truth.operations[*index].ending == Some(Ending::Refused);
+        indices.retain(|index| is_refused(index) && !row.claim.names.is_empty());
+    }
+    indices
+}
+
+/// Returns the times that the row of an operation may have.
+fn row_period(operation: &Operation, verb: Verb, truth: &Truth) -> Period {
+    let start = match truth.sequence_of(operation) {
+        Some(replacement) if verb == Verb::Replace => *replacement.period.start(),
+        _ => operation.started_at,
+    };
+    // An addition may leave it to a later operation to see its clones serve.
+    let delay = if verb == Verb::Add { HEALTH_DELAY } else { REFRESH_DELAY };
+    start - PRECISION..=operation.ended_at + delay
+}
+
+fn distance(at: Timestamp, period: &Period) -> i64 {
+    let second = at.as_second();
+    (period.start().as_second() - second).max(second - period.end().as_second() + 1).max(0)
+}
+
+type Problem = (Law, &'static str);
+
+fn check_row(
+    row: &Row,
+    operation: &Operation,
+    story: &Story,
+    truth: &Truth,
+) -> Result<(), Problem> {
+    check_time(row, operation, truth)?;
+    match row.claim.host {
+        Some(host) if host != operation.process.host => {
+            return Err((Law::TrueRow, "names the wrong machine for"));
+        }
+        None if story.own.is_none_or(|own| own.host != operation.process.host) => {
+            return Err((Law::SameRow, "lacks the machine of"));
+        }
+        _ => {}
+    }
+    if row.claim.position.is_some_and(|position| Some(position) != truth.position(operation)) {
+        return Err((Law::TrueRow, "has the wrong position for"));
+    }
+    // The record of a scaling only has the numbers of droplets. A decision counts those that serve.
+    if let Some((from, to)) = row.claim.counts {
+        if row.text.contains(&format!("→ {to} droplets"))
+            && from.abs_diff(to) > operation.droplets.len()
+        {
+            return Err((Law::TrueRow, "counts too many droplets for"));
+        }
+    } else if row.claim.names.is_empty()
+        && !row.claim.verb.is_some_and(|it| Verb::Replace.covers(it))
+    {
+        return Err((Law::SameRow, "lacks the droplet of"));
+    }
+    check_result(row, operation, truth)
+}
+
+/// Checks the words that stand beside the time. What follows a gap is a detail, such as the result.
+fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
+    let words = row.text.split("  ").next().unwrap();
+    let until_then = operation.started_at - PRECISION..=row.at + PRECISION;
+    for (id, name) in operation.droplets.iter().filter(|(_, name)| words.contains(*name)) {
+        let has_left = operation.verb.is_some_and(|verb| matches!(verb, Verb::Reboot | Verb::Run));
+        let is_back = !has_left || truth.has_happened(Verb::PutBack, *id, &until_then);
+        let serves = truth.states(name, &(row.at..=row.at)).iter().any(|it| it.is_attached);
+        if SERVES.is_match(words) && !(serves && is_back) {
+            return Err((Law::TrueRow, "says too early that the droplet serves after"));
+        }
+        if let Some(verb) = IS_OVER.find(words).and_then(|found| Verb::find(found.as_str()))
+            && !truth.has_happened(verb, *id, &until_then)
+        {
+            return Err((Law::TrueRow, "says too early, or wrongly, that it is over:"));
+        }
+    }
+    Ok(())
+}
+
+fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
+    let Some(verb) = operation.verb else { return Ok(()) };
+    let period = operation.period();
+    let is_harmed =
+        operation.droplets.values().any(|name| truth.has_fault(name, operation.ended_at));
+    let has_worked = operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &period));
+
+    // Only the check of the droplet follows these steps, and nobody has to wait for it.
+    let is_single_step = matches!(verb, Verb::PutBack | Verb::TakeOut);
+    let is_undone = verb == Verb::PutBack
+        && operation.droplets.keys().any(|id| truth.has_happened(Verb::TakeOut, *id, &period));
+    let is_done = operation.ending == Some(Ending::Done);
+    if row.is_failure && (is_done || (is_single_step && has_worked && !is_harmed && !is_undone)) {
+        return Err((Law::TrueRow, "calls a success a failure:"));
+    }
+    let is_called_failed = row.is_failure || HAS_FAILED.is_match(&row.text);
+    if operation.ending == Some(Ending::Failed) && is_harmed && !is_called_failed {
+        return Err((Law::SameRow, "lacks the failure of"));
+    }
+    if is_done && !has_worked && !is_harmed {
+        return Err((Law::TrueRow, "reports what the simulator has not seen:"));
+    }
+    Ok(())
+}
+
+/// Checks a row that belongs to no operation.
+fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
+    let claim = &row.claim;
+    if IS_REFUSAL.is_match(&row.text) || claim.names.iter().any(|it| truth.has_fault(it, row.at)) {
+        return Ok(());
+    }
+    if let Some((from, to)) = claim.counts {
+        let samples = truth.during(&(row.at - HEALTH_DELAY..=row.at));
+        let first = samples.iter().position(|sample| sample.count_serving() == from);
+        if first.is_some_and(|first| samples[first..].iter().any(|it| it.count_serving() == to)) {
+            return Ok(());
+        }
+        return Err((Law::TrueRow, "reports a change that has not happened"));
+    }
+    if IS_BOOKKEEPING.is_match(&row.text) {
+        return Err((Law::OneRow, "is a detail of an operation's row"));
+    }
+    if !claim.names.is_empty() {
+        return Err((Law::TrueRow, "is about a droplet to which nothing else has happened"));
+    }
+    Ok(())
+}

@@ -1,0 +1,162 @@
+//! The laws of the present: the headline, the droplets' status, `status` and the alerts.
+
+use std::time::Duration;
+
+use super::run::{Glance, Outputs};
+use super::truth::{Operation, Period, Truth, overlaps};
+use super::words::{self, Claim, Verb, names};
+use super::{Breach, Law};
+use crate::random::traffic::run::MINUTE;
+
+/// How long an operation may take to write its tags, and a refresh to read them.
+const WRITE_TIME: Duration = Duration::from_secs(10);
+
+/// No screen may be older than two refreshes.
+const REFRESH_DELAY: Duration = Duration::from_secs(65);
+
+/// Planned work may hide a failure for `timing.health` and two samples. The load balancer's samples
+/// and the alert take their time too.
+const LONGEST_SILENCE: Duration = Duration::from_secs(20 * 60);
+
+/// The statuses of a droplet that nobody works on.
+const IDLE_STATUSES: [&str; 3] = ["unhealthy", "off", "detached"];
+
+pub fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
+    let mut breaches = Vec::new();
+    for glance in &outputs.glances {
+        let mut report = |law, problem: String| {
+            let (at, process) = (glance.at.strftime("%T"), glance.process);
+            let text =
+                format!("{at} {}@{} {problem}: {:?}", process.run, process.host, glance.lines);
+            breaches.push(Breach { law, text });
+        };
+
+        for operation in truth.operations.iter().filter(|it| covers(it, &known_period(glance))) {
+            if let Err(lack) = check_headline(glance, operation, truth) {
+                report(Law::Headline, format!("lacks the {lack} of [{operation}]"));
+            }
+            if let Some(status) = find_idle_status(glance, operation, truth) {
+                report(Law::Status, format!("shows {status:?} during [{operation}]"));
+            }
+        }
+        if let Some(line) = find_invented_work(glance, truth) {
+            report(Law::Headline, format!("says {line:?}, which nobody does"));
+        }
+        for (name, status) in &glance.statuses {
+            if status.contains("unhealthy") && !truth.has_fault(name, glance.at) {
+                report(Law::PlannedWork, format!("calls {name} unhealthy"));
+            }
+        }
+    }
+    breaches.extend(check_alerts(truth, outputs));
+    breaches
+}
+
+/// Returns the time from which the glance may have its knowledge.
+fn known_period(glance: &Glance) -> Period {
+    glance.read_at.max(glance.at - REFRESH_DELAY) - WRITE_TIME..=glance.at
+}
+
+fn covers(operation: &Operation, period: &Period) -> bool {
+    // An operation deletes its tags shortly before its end.
+    operation.under_way_at <= *period.start() && *period.end() + WRITE_TIME <= operation.ended_at
+}
+
+/// Returns the parts of the headline, or the lines of `status`, that may be about running work.
+fn sentences(glance: &Glance) -> impl Iterator<Item = &str> {
+    glance.lines.iter().flat_map(|line| words::split_by_machine(line))
+}
+
+/// Returns what even the best sentence about the operation lacks.
+fn check_headline(
+    glance: &Glance,
+    operation: &Operation,
+    truth: &Truth,
+) -> Result<(), &'static str> {
+    let sequence = truth.sequence_of(operation);
+    let is_own = glance.process == operation.process;
+    let aspects = |claim: Claim| {
+        let is_sequence = sequence.is_some_and(|sequence| claim.verb == Some(sequence.verb));
+        let is_replacement = is_sequence && claim.verb == Some(Verb::Replace);
+        let has_names = operation.droplets.values().all(|name| claim.names.contains(name))
+            || (claim.is_shortened && claim.names.iter().all(|name| operation.has_droplet(name)))
+            || claim.count == Some(operation.droplets.len())
+            || (is_replacement && !claim.names.is_empty());
+        [
+            ("machine", is_own || claim.host == Some(operation.process.host)),
+            ("verb", operation.verb.is_none() || claim.verb == operation.verb || is_sequence),
+            ("droplets", has_names),
+            ("position", claim.position == truth.position(operation)),
+        ]
+    };
+
+    let candidates = sentences(glance).map(Claim::read).map(aspects);
+    let best = candidates.max_by_key(|aspects| aspects.map(|(_, is_right)| is_right)).unwrap();
+    best.iter().find(|(_, is_right)| !is_right).map_or(Ok(()), |(aspect, _)| Err(aspect))
+}
+
+/// Returns the status of one of the operation's droplets, if it does not show the work.
+fn find_idle_status<'a>(
+    glance: &'a Glance,
+    operation: &Operation,
+    truth: &Truth,
+) -> Option<&'a (String, String)> {
+    // A recovery tends to each of its droplets only for a part of its time.
+    let verb = operation.verb?;
+    glance.statuses.iter().find(|(name, status)| {
+        // `status` has a further column for the health, which is judged by the law of planned work.
+        let word = status.split(' ').next().unwrap();
+        let has_failed = word == "unhealthy" && truth.has_fault(name, glance.at);
+        let is_result = word == "detached" && verb == Verb::TakeOut;
+        let is_out = truth.states(name, &known_period(glance)).iter().all(|it| !it.is_attached);
+        let is_idle =
+            IDLE_STATUSES.contains(&word) || (is_out && ["healthy", "active"].contains(&word));
+        operation.has_droplet(name) && is_idle && !has_failed && !is_result
+    })
+}
+
+/// Returns a sentence that says that a machine works on a droplet, although it has not.
+fn find_invented_work<'a>(glance: &'a Glance, truth: &Truth) -> Option<&'a str> {
+    let period = known_period(glance);
+    sentences(glance).find(|sentence| {
+        let claim = Claim::read(sentence);
+        let (Some(host), Some(verb)) = (claim.host, claim.verb) else { return false };
+        let Some((_, rest)) = sentence.split_once(&format!("{host} is ")) else { return false };
+        if !rest.split(' ').next().unwrap().ends_with("ing") {
+            return false;
+        }
+
+        let is_operation = truth.operations.iter().any(|it| {
+            let has_verb = it.verb.is_none_or(|own| own == verb);
+            it.process.host == host && has_verb && overlaps(&it.period(), &period)
+        });
+        let is_sequence = truth.sequences.iter().any(|it| {
+            it.process.host == host && it.verb.covers(verb) && overlaps(&it.period, &period)
+        });
+        !is_operation && !is_sequence
+    })
+}
+
+/// Only a droplet that has really failed sends `droplet_failing`, and planned work does not keep it from that.
+fn check_alerts(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
+    let mut breaches = Vec::new();
+    for (at, message) in &outputs.alerts {
+        if !names(message).iter().any(|name| truth.has_fault(name, *at)) {
+            let text = format!("{} droplet_failing: {message}", at.strftime("%T"));
+            breaches.push(Breach { law: Law::PlannedWork, text });
+        }
+    }
+
+    let end_of_day = outputs.glances.last().unwrap().at;
+    for fault in truth.faults.iter().filter(|fault| fault.at + LONGEST_SILENCE < end_of_day) {
+        let samples = truth.during(&(fault.at + MINUTE * 2..=fault.at + LONGEST_SILENCE));
+        let has_lasted = samples.iter().all(|sample| {
+            sample.droplets.get(&fault.droplet).is_some_and(|it| it.is_attached && !it.is_serving)
+        });
+        if has_lasted && !outputs.alerts.iter().any(|(_, message)| message.contains(&fault.name)) {
+            let text = format!("no droplet_failing for {fault:?}");
+            breaches.push(Breach { law: Law::RealFailure, text });
+        }
+    }
+    breaches
+}

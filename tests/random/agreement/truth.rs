@@ -1,0 +1,216 @@
+//! What has really happened. The simulator knows the droplets, and each process its own operations.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use dropscale::simulator::{State, World};
+use jiff::Timestamp;
+
+use super::words::Verb;
+
+/// How often the simulator's droplets are noted.
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+
+pub type Period = RangeInclusive<Timestamp>;
+
+pub fn overlaps(left: &Period, right: &Period) -> bool {
+    left.start() <= right.end() && right.start() <= left.end()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Process {
+    pub host: &'static str,
+    /// Tells the service from an interface on the same machine.
+    pub run: &'static str,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    Done,
+    Refused,
+    /// The operation has failed, or was interrupted.
+    Failed,
+}
+
+#[derive(Debug, Clone)]
+pub struct Operation {
+    pub nonce: String,
+    /// `None` for a recovery, which does whatever another operation has left.
+    pub verb: Option<Verb>,
+    pub process: Process,
+    pub droplets: BTreeMap<u64, String>,
+    pub started_at: Timestamp,
+    /// When it has started to work on the last of its droplets.
+    pub under_way_at: Timestamp,
+    pub ended_at: Timestamp,
+    pub ending: Option<Ending>,
+}
+
+impl Operation {
+    pub fn new(nonce: &str, kind: &str, process: Process, started_at: Timestamp) -> Self {
+        Self {
+            nonce: nonce.to_owned(),
+            verb: Verb::of_key(kind),
+            process,
+            droplets: BTreeMap::new(),
+            started_at,
+            under_way_at: started_at,
+            ended_at: started_at + Duration::from_secs(86_400),
+            ending: None,
+        }
+    }
+
+    pub fn add_droplet(&mut self, id: u64, name: &str, at: Timestamp) {
+        if self.droplets.insert(id, name.to_owned()).is_none() {
+            self.under_way_at = at;
+        }
+    }
+
+    pub fn end(&mut self, outcome: &str, at: Timestamp) {
+        self.ended_at = at;
+        self.ending = Some(match outcome {
+            "done" => Ending::Done,
+            "refused" => Ending::Refused,
+            _ => Ending::Failed,
+        });
+    }
+
+    pub fn period(&self) -> Period {
+        self.started_at..=self.ended_at
+    }
+
+    pub fn has_droplet(&self, name: &str) -> bool {
+        self.droplets.values().any(|other| other == name)
+    }
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [start, end] = [self.started_at, self.ended_at].map(|at| at.strftime("%T"));
+        let verb = self.verb.map_or("Recover".to_owned(), |verb| format!("{verb:?}"));
+        let names: Vec<&str> = self.droplets.values().map(String::as_str).collect();
+        let Process { host, run } = self.process;
+        write!(f, "{start}-{end} {verb} {} by {run}@{host}, {:?}", names.join(" "), self.ending)
+    }
+}
+
+/// A command or a key that takes several operations: a series or a replacement.
+#[derive(Debug, Clone)]
+pub struct Sequence {
+    pub verb: Verb,
+    pub process: Process,
+    pub period: Period,
+    /// The droplets of a series in their order, or the one that is replaced.
+    pub droplets: Vec<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DropletState {
+    pub name: String,
+    pub is_attached: bool,
+    pub is_serving: bool,
+    pub is_off: bool,
+}
+
+#[derive(Debug)]
+pub struct Sample {
+    pub at: Timestamp,
+    pub droplets: BTreeMap<u64, DropletState>,
+}
+
+impl Sample {
+    pub fn of(world: &World) -> Self {
+        let members = &world.balancers().last().unwrap().members;
+        let mut droplets = BTreeMap::new();
+        for droplet in world.droplets() {
+            let state = DropletState {
+                name: droplet.name.clone(),
+                is_attached: members.contains_key(&droplet.id),
+                is_serving: members.get(&droplet.id).is_some_and(|member| member.healthy),
+                is_off: droplet.state == State::Off,
+            };
+            droplets.insert(droplet.id, state);
+        }
+        Self { at: Timestamp::from_millisecond(world.now_ms()).unwrap(), droplets }
+    }
+
+    pub fn count_serving(&self) -> usize {
+        self.droplets.values().filter(|droplet| droplet.is_serving).count()
+    }
+}
+
+/// Something that the day has done to a droplet, and that is no planned work.
+#[derive(Debug, Clone)]
+pub struct Fault {
+    pub droplet: u64,
+    pub name: String,
+    pub at: Timestamp,
+}
+
+#[derive(Debug, Default)]
+pub struct Truth {
+    pub samples: Vec<Sample>,
+    pub operations: Vec<Operation>,
+    pub sequences: Vec<Sequence>,
+    pub faults: Vec<Fault>,
+    /// When the simulator has rebooted which droplet.
+    pub reboots: Vec<(Timestamp, u64)>,
+}
+
+impl Truth {
+    /// Returns the samples of a period, with one more at each end.
+    pub fn during(&self, period: &Period) -> &[Sample] {
+        let first = self.samples.partition_point(|sample| sample.at < *period.start());
+        let after = self.samples.partition_point(|sample| sample.at <= *period.end());
+        &self.samples[first.saturating_sub(1)..self.samples.len().min(after + 1)]
+    }
+
+    /// Returns the states that droplets of this name have had.
+    pub fn states(&self, name: &str, period: &Period) -> Vec<&DropletState> {
+        let all = self.during(period).iter().flat_map(|sample| sample.droplets.values());
+        all.filter(|droplet| droplet.name == name).collect()
+    }
+
+    /// Returns true if the day has harmed a droplet of this name, at any time before.
+    pub fn has_fault(&self, name: &str, at: Timestamp) -> bool {
+        self.faults.iter().any(|fault| fault.name == name && fault.at <= at)
+    }
+
+    pub fn sequence_of(&self, operation: &Operation) -> Option<&Sequence> {
+        self.sequences.iter().rfind(|sequence| {
+            let is_step = operation.verb.is_some_and(|verb| sequence.verb.covers(verb));
+            is_step
+                && sequence.process == operation.process
+                && sequence.period.contains(&operation.started_at)
+        })
+    }
+
+    /// Returns the operation's place in a series of several droplets, such as 2 of 8.
+    pub fn position(&self, operation: &Operation) -> Option<(usize, usize)> {
+        let droplets = &self.sequence_of(operation)?.droplets;
+        let index = droplets.iter().position(|id| operation.droplets.contains_key(id))?;
+        (droplets.len() > 1).then_some((index + 1, droplets.len()))
+    }
+
+    /// Returns true if the simulator has seen this happen to the droplet.
+    pub fn has_happened(&self, verb: Verb, id: u64, period: &Period) -> bool {
+        if verb == Verb::Reboot {
+            return self.reboots.iter().any(|(at, droplet)| *droplet == id && period.contains(at));
+        }
+        self.during(period).windows(2).any(|pair| {
+            match (verb, pair[0].droplets.get(&id), pair[1].droplets.get(&id)) {
+                (Verb::Add, None, Some(_)) | (Verb::Remove, Some(_), None) => true,
+                (Verb::TakeOut | Verb::Run, Some(before), Some(after)) => {
+                    before.is_attached && !after.is_attached
+                }
+                (Verb::PutBack, Some(before), Some(after)) => {
+                    !before.is_attached && after.is_attached
+                }
+                (Verb::PowerOn, Some(before), Some(after)) => before.is_off && !after.is_off,
+                _ => false,
+            }
+        })
+    }
+}
