@@ -52,7 +52,11 @@ pub fn events() -> Vec<Example> {
         EventKind::TaskCrashed(s("task 7 panicked")),
         EventKind::Disconnected(outage),
         EventKind::Reconnected { after: MINUTES },
-        EventKind::DropletsAdded { droplets: vec![DropletId(2)], names: s("web002") },
+        EventKind::DropletsAdded {
+            droplets: vec![DropletId(2)],
+            names: s("web002"),
+            scaled_at: None,
+        },
         EventKind::DropletsRemoved {
             droplets: vec![DropletId(2), DropletId(3)],
             names: s("web002, web003"),

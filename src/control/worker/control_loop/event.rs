@@ -122,6 +122,8 @@ pub enum EventKind {
         droplets: Vec<DropletId>,
         /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
+        /// The start of the scale-up that has created the droplets, if there is one.
+        scaled_at: Option<Timestamp>,
     },
     /// Droplets were removed, and not by dropscale.
     DropletsRemoved {
@@ -402,7 +404,7 @@ impl EventKind {
             Self::Reconnected { after } => {
                 advise!("The cluster can be read again after {}", format_duration(*after))
             }
-            Self::DropletsAdded { droplets, names } => {
+            Self::DropletsAdded { droplets, names, .. } => {
                 advise!("{} joined the cluster", describe(droplets, names))
             }
             Self::DropletsRemoved { droplets, names } => {
@@ -629,6 +631,7 @@ mod tests {
         let event = EventKind::DropletsAdded {
             droplets: vec![DropletId(1)],
             names: "a\u{1b}[2J\nb".to_owned(),
+            scaled_at: None,
         };
         assert_eq!(event.text(), "a[2J b joined the cluster");
     }

@@ -89,6 +89,12 @@ impl<'a> Summary<'a> {
             return false;
         }
 
+        // The next scale-up can start before a refresh has seen the clones of this one.
+        if let EventKind::DropletsAdded { scaled_at: Some(scaled_at), .. } = row.event.kind {
+            let distance_s = (scaled_at.as_second() - self.started_at).abs();
+            return self.kind == Kind::Up && distance_s <= TOLERANCE_S;
+        }
+
         let topic = row.event.topic;
         if matches!(self.kind, Kind::Up | Kind::Down) {
             let own_topic = if self.kind == Kind::Up { Topic::Addition } else { Topic::Removal };

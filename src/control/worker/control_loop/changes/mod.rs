@@ -182,18 +182,7 @@ impl Changes {
             member.is_draining() || was_surplus
         });
 
-        let mut events = Vec::new();
-        if !added.is_empty() {
-            let is_scaling = added.iter().all(|member| member.scaling_record(spec).is_some());
-            let kind = EventKind::DropletsAdded { droplets: ids(&added), names: names(&added) };
-            let is_of_release = has_released && added.iter().all(|it| it.role == Role::Clone);
-            let topic = if is_scaling {
-                Some(Topic::Addition)
-            } else {
-                is_of_release.then_some(Topic::ReleaseStep)
-            };
-            events.push(kind.about(topic));
-        }
+        let mut events = describe_arrivals(added, has_released, spec);
         if !removed.is_empty() {
             let topic = if has_released { Topic::ReleaseStep } else { Topic::Removal };
             let kind = EventKind::removed_elsewhere(&ids(&removed), &names(&removed));
@@ -426,6 +415,28 @@ impl Changes {
 
 fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     observation.is_outdated(member, spec) || observation.renewal().is_some()
+}
+
+/// Returns one event for the clones of each scale-up, and one for all other new droplets.
+fn describe_arrivals(added: Vec<Member>, has_released: bool, spec: &ClusterSpec) -> Vec<NewEvent> {
+    let mut by_scaling = BTreeMap::<Option<Timestamp>, Vec<Member>>::new();
+    for member in added {
+        let scaled_at = member.scaling_record(spec).map(|record| record.at);
+        by_scaling.entry(scaled_at).or_default().push(member);
+    }
+
+    let mut events = Vec::new();
+    for (scaled_at, members) in by_scaling {
+        let is_of_release = has_released && members.iter().all(|it| it.role == Role::Clone);
+        let topic = match scaled_at {
+            Some(_) => Some(Topic::Addition),
+            None => is_of_release.then_some(Topic::ReleaseStep),
+        };
+        let kind =
+            EventKind::DropletsAdded { droplets: ids(&members), names: names(&members), scaled_at };
+        events.push(kind.about(topic));
+    }
+    events
 }
 
 fn ids(members: &[Member]) -> Vec<DropletId> {
