@@ -144,6 +144,9 @@ fn describe_operation(running: &RunningOperation, viewpoint: Viewpoint<'_>) -> R
     if let Some(note) = running.note(context) {
         row.add(Part::new(Priority::Low, Line::styled(note, theme.label)));
     }
+    for work in running.describe_other_work(context) {
+        row.add(Part::new(Priority::Medium, Line::styled(work, theme.capacity)));
+    }
     if let Some((key, effect)) = put_back_hint(context) {
         row.add_right(Part::of_key(&key, &effect, theme));
     }

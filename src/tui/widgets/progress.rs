@@ -83,6 +83,19 @@ impl<'a> RunningOperation<'a> {
         })
     }
 
+    /// Describes the work that goes on beside this operation, such as the check of a droplet that was
+    /// put back. Without it, each process would only show a different one of the two.
+    pub fn describe_other_work(&self, context: &Context) -> Vec<String> {
+        let Some(observation) = context.cluster.observation() else { return Vec::new() };
+        let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
+        let mut others = observation.current_work();
+        others.retain(|work| {
+            let is_known = work.nonce == self.state.nonce || Some(&work.nonce) == our_nonce;
+            !is_known && work.kind != WorkKind::Unknown
+        });
+        others.iter().map(|work| work.describe(observation)).collect()
+    }
+
     /// Returns true if another process has the lock, and nothing says what it does.
     pub fn is_unexplained(&self) -> bool {
         self.elsewhere.as_ref().is_some_and(|work| work.kind == WorkKind::Unknown)
