@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use super::activity::RETURN_TIME;
 use super::{
     Health, Lock, Member, Nonce, Observation, ReleaseState, Reservation, Role, SeriesPosition,
-    Stage, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration, round_estimate,
-    short_list,
+    Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration,
+    round_estimate, short_list,
 };
 
 /// The usual durations of an operation's steps, which are used to estimate its remaining time.
@@ -236,8 +236,20 @@ impl Observation {
             return (kind, rolling);
         }
 
+        // The person for whom an addition has stepped aside has the lock a moment before the record.
+        if self.is_of_waiting_person(lock) {
+            return (WorkKind::Unknown, Vec::new());
+        }
         let handed_over = unfinished(&Member::is_being_added);
         (if handed_over.is_empty() { WorkKind::Unknown } else { WorkKind::Add }, handed_over)
+    }
+
+    fn is_of_waiting_person(&self, lock: &Lock) -> bool {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        tags.filter_map(|tag| Tag::parse(tag)).any(|tag| match tag.value {
+            TagValue::Waiting(person) => person.until > self.at && lock.host == Some(person.host),
+            _ => false,
+        })
     }
 
     /// Returns the work for which a droplet has a reservation.
