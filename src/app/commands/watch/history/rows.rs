@@ -15,7 +15,8 @@ use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
 use crate::io::cloud::{ActionStatus, DropletAction, SentRequest};
 use crate::model::cluster::{
-    ReleaseState, ScalingRecord, Tag, TagValue, Version, WorkRecord, elapsed, format_duration,
+    DropletId, Lock, ReleaseState, ScalingRecord, Tag, TagValue, Version, WorkRecord, WorkResult,
+    elapsed, format_duration,
 };
 use crate::model::release::PastRelease;
 use crate::util::text::fit_name;
@@ -100,8 +101,8 @@ impl<'a> RecordedOperation<'a> {
         self.last.operation_kind() == Some(kind)
     }
 
-    /// Returns true for a recovery that has found nothing to do, or has only completed the clones
-    /// of another machine's scale-up.
+    /// Returns true for a recovery that has found nothing to do, or has only completed what
+    /// another row reports.
     fn is_bookkeeping(&self, entries: &[HistoryEntry]) -> bool {
         if !self.is_kind(Kind::Recover) {
             return false;
@@ -109,15 +110,31 @@ impl<'a> RecordedOperation<'a> {
         if self.phases.is_empty() {
             return self.last.outcome.as_deref() == Some("refused");
         }
-        let is_added_elsewhere = |entry: &HistoryEntry| match entry {
+        self.is_done() && self.deleted.is_empty() && entries.iter().any(|it| self.completes(it))
+    }
+
+    /// Returns true for an entry whose row already stands for what this recovery has done.
+    fn completes(&self, entry: &HistoryEntry) -> bool {
+        let is_within = |at, time| at <= self.first.at && elapsed(at, self.first.at) <= time;
+        match entry {
             HistoryEntry::Scaling(scaling) => {
-                let is_earlier = scaling.at <= self.first.at;
-                let is_recent = elapsed(scaling.at, self.first.at) <= LONGEST_ADDITION;
-                scaling.to > scaling.from && is_earlier && is_recent
+                scaling.to > scaling.from && is_within(scaling.at, LONGEST_ADDITION)
+            }
+            // Work that was only interrupted during its check is done, but leaves its tags.
+            HistoryEntry::Work(work) => {
+                let has_droplets =
+                    self.phases.keys().all(|id| work.droplets.contains(&DropletId(*id)));
+                let done = work.end.filter(|end| end.result == WorkResult::Done);
+                has_droplets && done.is_some_and(|end| is_within(end.at, Lock::LEASE))
+            }
+            HistoryEntry::Step(record) => {
+                let has_droplets = self.phases.keys().all(|id| record.droplet == Some(*id));
+                let is_work = record.operation_kind().and_then(Kind::task).is_some();
+                let is_done = record.outcome.as_deref() == Some("done");
+                has_droplets && is_work && is_done && is_within(record.at, Lock::LEASE)
             }
             _ => false,
-        };
-        self.is_done() && self.deleted.is_empty() && entries.iter().any(is_added_elsewhere)
+        }
     }
 
     /// Returns true if a release's row stands for this operation. It does for the steps that went

@@ -365,7 +365,8 @@ impl Changes {
             let text = advise!("{GONE}: {}", group.what());
             let topic = group.findings().first().copied().and_then(Topic::of);
             let kind = EventKind::Finding { level: Level::Info, droplet, text };
-            events.push(kind.about(topic.filter(|topic| topic.is_of_scaling())));
+            let is_of_operation = |topic: &Topic| topic.is_of_scaling() || *topic == Topic::Return;
+            events.push(kind.about(topic.filter(is_of_operation)));
         }
         events
     }
