@@ -37,7 +37,7 @@ async fn a_droplet_that_is_back_was_put_back() {
 #[tokio::test(start_paused = true)]
 async fn a_droplet_that_boots_was_powered_on() {
     let bench = cluster(2, "");
-    bench.by_hand("web001", |world, id| world.power_off(id));
+    bench.by_hand("web001", dropscale::simulator::World::power_off);
     let outcome = interrupt(Change::PowerOn(id_of(&bench)), Phase::Health, &bench).await;
     assert_eq!(outcome, unchecked("was powered on"));
 }
