@@ -68,6 +68,9 @@ pub struct Record {
     /// The result of the operation: `done`, `refused` or `failed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<String>,
+    /// Whether the operation is done, but was stopped before the check of its droplets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unchecked: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The decision, with the value and thresholds of each metric.
@@ -95,6 +98,7 @@ impl Record {
             phase: None,
             seconds: None,
             outcome: None,
+            unchecked: false,
             text: None,
             decision: None,
             requests: Vec::new(),

@@ -60,7 +60,9 @@ impl Steps {
             let seconds = Some(elapsed(state.started_at, end).as_secs_f64());
             let record =
                 Record::from_operation(cluster, state, &state.clones, end, RecordKind::Ended);
-            records.push(Record { seconds, ..record }.outcome(outcome));
+            records.push(
+                Record { seconds, unchecked: state.is_unchecked(), ..record }.outcome(outcome),
+            );
             self.is_finished = true;
         }
 

@@ -211,7 +211,7 @@ impl Scaler {
 
         // The result goes first, or others would take the operation for interrupted. But a program
         // that is stopping has little time, and its lock matters more.
-        let record = run.ended_record(&outcome);
+        let record = run.ended_record(&outcome, *self.stop.borrow());
         if self.unless_stopped(run.record_end(record.as_ref())).await.is_some() {
             unlock(run).await;
         } else {

@@ -226,10 +226,7 @@ impl Observation {
             // Only a recovery works on droplets that a recorded operation has left outside.
             let is_left_over = |member: &&Member| {
                 let Some(record) = self.last_work_on(member) else { return false };
-                // A reboot that was interrupted during its check is done, but leaves its tags.
-                record.end.is_none_or(|end| {
-                    end.result != WorkResult::Done || elapsed(end.at, self.at) <= Lock::LEASE
-                })
+                record.end.is_none_or(|end| end.result != WorkResult::Done)
             };
             let is_recovery = rolling.iter().all(is_left_over);
             let kind = if is_recovery { WorkKind::Task(Task::Attach) } else { WorkKind::Unknown };
@@ -338,7 +335,12 @@ impl Observation {
         let is_explained = match record.end {
             None => self.is_running(record),
             // This process can learn of a passed check later than the operation did.
-            Some(end) => end.result == WorkResult::Done && failing_since <= end.at,
+            Some(end) if end.result == WorkResult::Done => failing_since <= end.at,
+            // Nobody has seen the droplet pass, so its first results can still be bad.
+            Some(end) if end.result == WorkResult::Unchecked => {
+                elapsed(end.at, failing_since) <= timing.metrics_step
+            }
+            Some(_) => false,
         };
 
         let returned_at = match record.task {

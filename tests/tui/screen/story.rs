@@ -11,7 +11,7 @@ use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Nonce};
 use dropscale::control::journal::{Author, JournalWriter};
 use dropscale::control::recording::{Playback, RecordedPeriod, Recorder, record_state};
-use dropscale::scaling::{Change, Operation, RollingTask, Selection};
+use dropscale::scaling::{Change, Operation, Phase, RollingTask, Selection};
 use dropscale::tui::{Options, RecordedPast, fixtures};
 use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use futures::FutureExt;
@@ -21,10 +21,12 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::Screen;
+use crate::driving::Drive;
 use crate::recording::cluster::{API, RETENTION};
 use crate::release::driver::{MINUTE, cluster};
 use crate::release::large::worker;
 use crate::scaling::bench::{Bench, EPOCH};
+use crate::scaling::reboot::watch_for;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -286,4 +288,22 @@ async fn a_release_is_one_row_with_its_verdict() {
             assert!(matches!(texts[..], [only] if only.starts_with(row)), "{}", screen.text());
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interruption_is_told_apart_from_a_success_and_a_failure() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let id = machines.id("web001");
+    machines.bench.run(Change::Detach(id)).await;
+    let reboot = Change::Reboot(machines.id("web002"), RebootMethod::Graceful);
+    for (change, phase) in [(Change::Attach(id), Phase::Health), (reboot, Phase::Drain)] {
+        let (report, started) = watch_for(phase);
+        let controller = machines.bench.controller().with_host("ci-8".into());
+        controller.run(Operation::requested(change), report, started).await;
+        sleep(MINUTE).await;
+    }
+
+    let screen = machines.screen(&machines.watcher);
+    screen.expect("✓ ci-8 has put web001 back without awaiting its check");
+    screen.expect("! ci-8 was interrupted while rebooting web002");
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::Run;
+use super::{Run, lock};
 use crate::control::scaling::{Outcome, Plan};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{DropletId, Observation, WorkEnd, WorkRecord, WorkResult};
@@ -55,10 +55,14 @@ impl Run {
     }
 
     /// Returns the record with the result, if the start was recorded.
-    pub fn ended_record(&self, outcome: &Outcome) -> Option<WorkRecord> {
+    pub fn ended_record(&self, outcome: &Outcome, is_stopped: bool) -> Option<WorkRecord> {
         let result = match outcome {
+            Outcome::Done(_) if is_stopped && lock(&self.state).awaits_checks() => {
+                WorkResult::Unchecked
+            }
             Outcome::Done(_) => WorkResult::Done,
             Outcome::Refused(_) => WorkResult::Refused,
+            Outcome::Failed(_) if is_stopped => WorkResult::Interrupted,
             Outcome::Failed(_) => WorkResult::Failed,
         };
         let end = Some(WorkEnd { at: self.cloud.clock().now(), result });

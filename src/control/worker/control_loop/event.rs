@@ -275,10 +275,10 @@ impl EventKind {
             },
             Self::OperationRefused { kind, .. } => refusal_level(*kind),
             Self::Worked { record, is_running } => match record.end.map(|end| end.result) {
-                Some(WorkResult::Done) => Level::Done,
+                Some(WorkResult::Done | WorkResult::Unchecked) => Level::Done,
                 Some(WorkResult::Failed) => Level::Error,
                 None if *is_running => Level::Info,
-                Some(WorkResult::Refused) | None => Level::Warning,
+                Some(WorkResult::Refused | WorkResult::Interrupted) | None => Level::Warning,
             },
             Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
             Self::Autoscaling { .. }

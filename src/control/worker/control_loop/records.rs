@@ -79,10 +79,15 @@ pub(super) fn describe_work(record: &WorkRecord, is_running: bool) -> String {
     let names = record.names();
     let deed = match record.end.map(|end| end.result) {
         Some(WorkResult::Done) => format!("has {}", verb.perfect(&names)),
+        Some(WorkResult::Unchecked) => {
+            format!("has {} without awaiting its check", verb.perfect(&names))
+        }
+        Some(WorkResult::Interrupted) => format!("was interrupted while {}", verb.ongoing(&names)),
         Some(WorkResult::Refused) => format!("did not {}", verb.imperative(&names)),
         Some(WorkResult::Failed) => format!("failed to {}", verb.imperative(&names)),
         None if is_running => format!("is {}", verb.ongoing(&names)),
-        None => format!("started to {}, and was interrupted", verb.imperative(&names)),
+        // The operation was killed, or could not write its tag.
+        None => format!("stopped {} without a known result", verb.ongoing(&names)),
     };
     let host = machine(&record.host);
     match &record.position {
@@ -106,7 +111,7 @@ fn release_event(release: &PastRelease) -> EventKind {
     } else if release.rejection.is_some() {
         (Level::Warning, "was rolled back later".to_owned())
     } else if let Some(ended_at) = ended_at {
-        (Level::Done, format!("took {}", format_duration(elapsed(record.at, ended_at))))
+        (Level::Done, format!("took about {}", format_duration(elapsed(record.at, ended_at))))
     } else if release.is_running {
         (Level::Info, "is running".to_owned())
     } else {

@@ -74,6 +74,10 @@ pub struct WorkEnd {
 #[serde(rename_all = "snake_case")]
 pub enum WorkResult {
     Done,
+    /// The change was made, and a person has stopped the wait for its check.
+    Unchecked,
+    /// A person or a signal has stopped the operation before that.
+    Interrupted,
     /// The operation has found a reason to leave its droplets as they were.
     Refused,
     Failed,
@@ -107,12 +111,19 @@ impl Task {
 }
 
 impl WorkResult {
-    const ALL: [Self; 3] = [Self::Done, Self::Refused, Self::Failed];
+    const ALL: [Self; 5] =
+        [Self::Done, Self::Unchecked, Self::Interrupted, Self::Refused, Self::Failed];
 
-    /// Returns the word that the history file also has for this result.
-    pub fn code(self) -> &'static str {
+    /// Returns true if the change was made, and nothing is known to be wrong with it.
+    pub(crate) fn is_done(self) -> bool {
+        matches!(self, Self::Done | Self::Unchecked)
+    }
+
+    fn code(self) -> &'static str {
         match self {
             Self::Done => "done",
+            Self::Unchecked => "unchecked",
+            Self::Interrupted => "stopped",
             Self::Refused => "refused",
             Self::Failed => "failed",
         }

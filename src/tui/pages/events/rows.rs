@@ -125,18 +125,18 @@ impl EventRow {
         matches!(self.event.kind, EventKind::Released { level: Level::Error, .. })
     }
 
-    /// Returns the last thing that a scaling or a release has done to its droplets.
+    /// Returns what the operation is known to have done to its droplets.
     fn last_result(&self) -> String {
-        for event in self.details.iter().rev() {
-            match &event.kind {
-                EventKind::OperationEnded { outcome: Outcome::Done(result), .. } => {
-                    return result.plain();
-                }
-                EventKind::DropletsAdded { .. } => return event.text().plain(),
-                _ => {}
+        let mut seen = Vec::new();
+        for event in &self.details {
+            let is_change_of_count = event.topic == Some(Topic::Removal)
+                && matches!(event.kind, EventKind::Finding { level: Level::Done, .. });
+            if is_change_of_count || matches!(event.kind, EventKind::DropletsAdded { .. }) {
+                seen.push(event.text().plain());
             }
         }
-        String::new()
+        let reported = self.details.iter().rev().filter_map(outcome).find(|it| it.is_done());
+        reported.map_or_else(|| seen.join(", "), |result| result.text().plain())
     }
 
     fn wording(&self, context: &Context) -> Wording<'_> {
@@ -154,10 +154,11 @@ impl EventRow {
             let marked_by = if is_work { &self.event } else { problem };
             return Wording::new(marked_by, advise!("{}: {}", text, why));
         }
-        if !is_work {
-            return Wording { marked_by: &self.event, text, extra: self.last_result() };
-        }
-        Wording::new(&self.event, text)
+        // The operation's own end or a recovery knows more than a record without a good result.
+        let is_complete = is_work && self.event.level() == Level::Done;
+        let is_release = matches!(self.event.kind, EventKind::Released { .. });
+        let extra = if is_complete || is_release { String::new() } else { self.last_result() };
+        Wording { marked_by: &self.event, text, extra }
     }
 
     fn wording_without_record(&self, context: &Context) -> Wording<'_> {

@@ -27,6 +27,8 @@ const MAX_NAMES_WIDTH: usize = 24;
 /// A recovery completes the clones of a scale-up within this time.
 const LONGEST_ADDITION: Duration = Duration::from_secs(3600);
 
+const UNCHECKED: &str = "its check was not awaited";
+
 const RESULT_COLUMN: usize = 3;
 const REASON_COLUMN: usize = 4;
 
@@ -124,14 +126,12 @@ impl<'a> RecordedOperation<'a> {
             HistoryEntry::Work(work) => {
                 let has_droplets =
                     self.phases.keys().all(|id| work.droplets.contains(&DropletId(*id)));
-                let done = work.end.filter(|end| end.result == WorkResult::Done);
+                let done = work.end.filter(|end| end.result == WorkResult::Unchecked);
                 has_droplets && done.is_some_and(|end| is_within(end.at, Lock::LEASE))
             }
             HistoryEntry::Step(record) => {
                 let has_droplets = self.phases.keys().all(|id| record.droplet == Some(*id));
-                let is_work = record.operation_kind().and_then(Kind::task).is_some();
-                let is_done = record.outcome.as_deref() == Some("done");
-                has_droplets && is_work && is_done && is_within(record.at, Lock::LEASE)
+                has_droplets && record.unchecked && is_within(record.at, Lock::LEASE)
             }
             _ => false,
         }
@@ -415,6 +415,9 @@ fn end_result(outcome: Option<&str>, seconds: Option<f64>) -> Cell {
 /// Says why an operation was started. If it did not succeed, the problem comes first.
 fn end_reason(record: &Record) -> String {
     let reason = record.reason.clone().unwrap_or_default();
+    if record.unchecked {
+        return format!("{UNCHECKED} ({reason})");
+    }
     if record.outcome.as_deref() == Some("done") {
         return reason;
     }
@@ -448,15 +451,27 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
 }
 
 fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
-    let kind = Kind::from(work.task).key();
-    let mut row =
-        plain_row(work.at, [kind, &work.names(), "", "requested by hand", &work.host], style);
-    row[RESULT_COLUMN] = match work.end {
+    const BY_HAND: &str = "requested by hand";
+
+    // These are the words that the history file has for the same results.
+    let (result, remark) = match work.end {
+        None => (colored("unfinished", Ink::Warning), None),
         Some(end) => {
-            end_result(Some(end.result.code()), Some(elapsed(work.at, end.at).as_secs_f64()))
+            let (outcome, remark) = match end.result {
+                WorkResult::Done => ("done", None),
+                WorkResult::Unchecked => ("done", Some(UNCHECKED)),
+                WorkResult::Interrupted => ("failed", Some("interrupted")),
+                WorkResult::Refused => ("refused", None),
+                WorkResult::Failed => ("failed", None),
+            };
+            (end_result(Some(outcome), Some(elapsed(work.at, end.at).as_secs_f64())), remark)
         }
-        None => colored("unfinished", Ink::Warning),
     };
+    let reason = remark.map_or_else(|| BY_HAND.to_owned(), |it| format!("{it} ({BY_HAND})"));
+
+    let kind = Kind::from(work.task).key();
+    let mut row = plain_row(work.at, [kind, &work.names(), "", &reason, &work.host], style);
+    row[RESULT_COLUMN] = result;
     row
 }
 
