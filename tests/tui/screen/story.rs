@@ -12,6 +12,7 @@ use dropscale::cluster::{DropletId, Nonce};
 use dropscale::control::journal::{Author, JournalWriter};
 use dropscale::control::recording::{Playback, RecordedPeriod, Recorder, record_state};
 use dropscale::scaling::{Change, Operation, Phase, RollingTask, Selection};
+use dropscale::simulator::{ApiError, ApiFault};
 use dropscale::tui::{Options, RecordedPast, fixtures};
 use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use futures::FutureExt;
@@ -306,4 +307,21 @@ async fn an_interruption_is_told_apart_from_a_success_and_a_failure() {
     let screen = machines.screen(&machines.watcher);
     screen.expect("✓ ci-8 has put web001 back without awaiting its check");
     screen.expect("! ci-8 was interrupted while rebooting web002");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_that_cannot_be_written_hardly_delays_a_take_out_and_hides_nothing() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.bench.world.with(|world| {
+        world.inject(|call| {
+            if call.path.contains("dropscale-work:") { ApiFault::Hangs } else { ApiFault::None }
+        });
+    });
+    let id = machines.id("web001");
+    machines.run(Change::Detach(id), SECOND * 7).await;
+    assert!(!machines.bench.world.with(|world| world.balancers()[0].members.contains_key(&id.0)));
+
+    sleep(MINUTE).await;
+    machines.screen(&machines.actor).expect("web001 no longer gets requests");
+    machines.screen(&machines.watcher).expect("web001 was taken out");
 }

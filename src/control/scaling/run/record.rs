@@ -1,7 +1,7 @@
 //! Writes the [`WorkRecord`] of an operation, from which other processes learn what it does.
 //!
-//! The requests bypass the check for stale reads and have a short timeout, because a record must not
-//! delay its operation.
+//! The requests bypass the check for stale reads and have a short timeout, so that a failing API delays
+//! the operation as little as possible.
 
 use std::time::Duration;
 
@@ -13,6 +13,9 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{DropletId, Observation, WorkEnd, WorkRecord, WorkResult};
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the record of its start may delay a change that ends an outage.
+const URGENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The record of a running operation.
 pub struct StartedWork {
@@ -51,7 +54,8 @@ impl Run {
             base: base.droplet.id,
             earlier_tags: base.droplet.tags.iter().filter(is_over).cloned().collect(),
         });
-        self.try_recording(self.add_record(&started.record, started.base)).await;
+        let limit = if self.operation.change.is_urgent() { URGENT_TIMEOUT } else { WRITE_TIMEOUT };
+        self.try_recording(limit, self.add_record(&started.record, started.base)).await;
     }
 
     /// Returns the record with the result, if the start was recorded.
@@ -73,7 +77,7 @@ impl Run {
     pub async fn record_end(&self, ended: Option<&WorkRecord>) {
         let Some((ended, started)) = ended.zip(self.started_work.get()) else { return };
         let cloud = self.cloud.client();
-        self.try_recording(async {
+        self.try_recording(WRITE_TIMEOUT, async {
             self.add_record(ended, started.base).await?;
             for tag in started.record.tags(&self.spec.clone_prefix) {
                 cloud.delete_tag(&tag).await?;
@@ -93,8 +97,12 @@ impl Run {
         Ok(())
     }
 
-    async fn try_recording(&self, requests: impl Future<Output = Result<(), CloudError>>) {
-        let problem = match timeout(WRITE_TIMEOUT, Box::pin(requests)).await {
+    async fn try_recording(
+        &self,
+        limit: Duration,
+        requests: impl Future<Output = Result<(), CloudError>>,
+    ) {
+        let problem = match timeout(limit, Box::pin(requests)).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
             Err(_) => "timed out".to_owned(),
