@@ -325,3 +325,46 @@ async fn a_record_that_cannot_be_written_hardly_delays_a_take_out_and_hides_noth
     machines.screen(&machines.actor).expect("web001 no longer gets requests");
     machines.screen(&machines.watcher).expect("web001 was taken out");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_problem_of_one_removal_is_not_blamed_on_the_next() {
+    let machines = Machines::start(cluster(3, "")).await;
+    let stuck = machines.id("web003");
+    machines.bench.world.with(|world| {
+        world.inject(move |call| {
+            let is_deletion =
+                call.method == "DELETE" && call.path == format!("/v2/droplets/{stuck}");
+            if is_deletion {
+                ApiFault::Error(ApiError::unprocessable("no"))
+            } else {
+                ApiFault::None
+            }
+        });
+    });
+    for name in ["web003", "web002"] {
+        machines.run(Change::Down(Selection::Droplets(vec![machines.id(name)])), MINUTE * 12).await;
+    }
+
+    let late = worker(&machines.bench, false);
+    sleep(MINUTE).await;
+    let screen = machines.screen(&late);
+    let rows = rows(&screen);
+    let removals: Vec<_> = rows.iter().filter(|row| row.text.contains('→')).collect();
+    assert_eq!(removals.len(), 2, "{}", screen.text());
+    assert!(!removals[1].text.contains("web003"), "{}", screen.text());
+    screen.expect("web003 is only partly removed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_take_out_does_not_hide_a_later_one_without_a_record() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let id = machines.id("web001");
+    machines.run(Change::Detach(id), MINUTE).await;
+    machines.run(Change::Attach(id), MINUTE * 2).await;
+    machines.bench.world.with(|world| {
+        world.tag_droplet("dropscale-detached", id.0).unwrap();
+        world.detach_by_hand(id.0);
+    });
+    sleep(MINUTE).await;
+    machines.screen(&machines.watcher).expect("web001 was taken out");
+}

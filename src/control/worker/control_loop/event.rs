@@ -240,7 +240,7 @@ impl Topic {
         })
     }
 
-    pub(super) fn is_of_scaling(self) -> bool {
+    pub(crate) fn is_of_scaling(self) -> bool {
         matches!(self, Self::Addition | Self::Removal)
     }
 }

@@ -195,11 +195,53 @@ fn find_records(rows: &[EventRow]) -> Vec<Option<usize>> {
 /// Finds the last operation that explains each effect and each recovery.
 fn find_causes(rows: &[EventRow]) -> Vec<Option<usize>> {
     let operations = summarize(rows, |row| row.is_record() || may_have_effects(row));
-    let find_cause = |row: &EventRow| {
-        row.event.topic?;
-        operations.iter().rfind(|(_, operation)| operation.explains(row)).map(|(index, _)| *index)
+    let mut owners: Vec<_> = rows.iter().map(|row| find_cause(row, &operations)).collect();
+    for (index, row) in rows.iter().enumerate() {
+        let Some(owner) = owners[index].filter(|_| level_of(row) >= Level::Warning) else {
+            continue;
+        };
+        if let Some(end) = (index + 1..rows.len()).find(|later| resolves(&rows[*later], row)) {
+            // Another scaling may have started by then, whose row would hide that the problem is over.
+            owners[end] = Some(owner);
+        } else if row.event.topic.is_some_and(Topic::is_of_scaling)
+            && (row.droplet().is_none() || row.droplet() != rows[owner].droplet())
+        {
+            // The record of a scaling names no droplets, so the problem may be that of an earlier one.
+            owners[index] = None;
+        }
+    }
+    owners
+}
+
+fn find_cause(row: &EventRow, operations: &[(usize, Summary<'_>)]) -> Option<usize> {
+    let topic = row.event.topic?;
+    let place = operations.iter().rposition(|(_, operation)| operation.explains(row))?;
+
+    // A droplet that was put back since has been taken out by somebody who leaves no record.
+    let has_put_back = |(_, later): &(usize, Summary<'_>)| {
+        later.kind == Kind::Attach
+            && later.may_concern(row.droplet())
+            && later.is_done
+            && later.ended_at.is_some_and(|end| end < row.event.at.as_second())
     };
-    rows.iter().map(find_cause).collect()
+    let is_new_take_out =
+        topic == Topic::TakeOut && operations[place + 1..].iter().any(has_put_back);
+    if is_new_take_out { None } else { Some(operations[place].0) }
+}
+
+fn level_of(row: &EventRow) -> Level {
+    row.end().unwrap_or(&row.event).level()
+}
+
+/// Returns true if a later row says that a problem is over, or that its droplet is gone.
+fn resolves(later: &EventRow, problem: &EventRow) -> bool {
+    let is_same_droplet = later.droplet().zip(problem.droplet()).is_none_or(|(a, b)| a == b);
+    let is_end = match later.event.kind {
+        EventKind::FindingResolved { .. } => true,
+        EventKind::Finding { level: Level::Info, .. } => later.event.topic == Some(Topic::Removal),
+        _ => later.is_recovery() && level_of(later) == Level::Done,
+    };
+    is_end && is_same_droplet && later.event.topic == problem.event.topic
 }
 
 fn may_have_effects(row: &EventRow) -> bool {
