@@ -368,3 +368,22 @@ async fn an_old_take_out_does_not_hide_a_later_one_without_a_record() {
     sleep(MINUTE).await;
     machines.screen(&machines.watcher).expect("web001 was taken out");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_untouched_list_keeps_the_newest_row_in_view() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let id = machines.id("web001");
+    machines.run(Change::Detach(id), MINUTE / 2).await;
+    let options = Options { clock: Arc::new(machines.bench.clock), ..fixtures::options() };
+    let published = AppState::clone(&machines.watcher.state.borrow());
+    let mut screen = Screen::of_published(published, options, (80, 12));
+    screen.keys("e");
+    for change in [Change::Attach(id), Change::Detach(id)].into_iter().cycle().take(9) {
+        machines.run(change, MINUTE / 2).await;
+    }
+    machines.run(Change::Detach(machines.id("web002")), MINUTE / 2).await;
+
+    let clusters = machines.watcher.state.borrow().clusters.clone();
+    screen.update(|state| state.clusters = clusters);
+    screen.expect("ci-7 has taken web002 out");
+}

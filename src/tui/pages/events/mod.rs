@@ -236,9 +236,17 @@ impl EventsPage {
         self.rows(context).iter().find(|row| matches!(row.place, Place::Heading(_))).cloned()
     }
 
-    /// Selects the last incident, with as many of its rows on the screen as fit.
+    /// Selects the last incident, with as many of its rows on the screen as fit, or else the newest row.
     fn show_last_incident(&mut self, context: &Context, ids: &[u64], height: u16) {
-        let Some(heading) = self.opening_incident(context) else { return };
+        let Some(heading) = self.opening_incident(context) else {
+            // Otherwise new rows would appear above the screen of a page that nobody touches.
+            if !self.has_moved
+                && let Some(newest) = ids.first()
+            {
+                self.selection.select(*newest);
+            }
+            return;
+        };
         // Selecting the incident's last row first scrolls that row into view.
         if let Some(last) =
             self.rows(context).iter().rfind(|row| row.incident() == heading.incident())
