@@ -387,3 +387,28 @@ async fn an_untouched_list_keeps_the_newest_row_in_view() {
     screen.update(|state| state.clusters = clusters);
     screen.expect("ci-7 has taken web002 out");
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn history_lists_the_recovery_of_a_reboot_that_follows_a_scale_up() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.bench.up().await;
+    let (report, started) = watch_for(Phase::Drain);
+    let reboot = Change::Reboot(machines.id("web003"), RebootMethod::Graceful);
+    machines.bench.controller().run(Operation::requested(reboot), report, started).await;
+    sleep(MINUTE).await;
+    machines.run(Change::Recover, MINUTE * 3).await;
+
+    let [own, _] = machines.histories().await;
+    assert_eq!(own.iter().map(|row| &row[0]).collect::<Vec<_>>(), ["up", "reboot", "recover"]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn history_credits_no_step_of_a_release_to_digitalocean() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.run(Change::Deploy(machines.bench.request("a").await), MINUTE * 15).await;
+    for rows in machines.histories().await {
+        assert!(rows.iter().all(|row| row[3] != "DigitalOcean"), "{rows:?}");
+    }
+}

@@ -106,5 +106,6 @@ fn is_of_work(action: &DropletAction, work: &WorkRecord) -> bool {
 fn is_of_release(action: &DropletAction, release: &PastRelease) -> bool {
     let record = &release.record;
     let time = record.ended_at().map_or(MINUTE * 60, |end| elapsed(record.at, end) + MINUTE);
-    action.kind == "create" && is_within(action, record.at, time)
+    let is_step = matches!(action.kind.as_str(), "create" | "shutdown" | "destroy");
+    is_step && is_within(action, record.at, time)
 }

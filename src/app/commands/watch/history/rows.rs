@@ -112,15 +112,22 @@ impl<'a> RecordedOperation<'a> {
         if self.phases.is_empty() {
             return self.last.outcome.as_deref() == Some("refused");
         }
-        self.is_done() && self.deleted.is_empty() && entries.iter().any(|it| self.completes(it))
+        self.is_done()
+            && self.deleted.is_empty()
+            && entries.iter().any(|it| self.completes(it, entries))
     }
 
     /// Returns true for an entry whose row already stands for what this recovery has done.
-    fn completes(&self, entry: &HistoryEntry) -> bool {
+    fn completes(&self, entry: &HistoryEntry, entries: &[HistoryEntry]) -> bool {
         let is_within = |at, time| at <= self.first.at && elapsed(at, self.first.at) <= time;
         match entry {
             HistoryEntry::Scaling(scaling) => {
-                scaling.to > scaling.from && is_within(scaling.at, LONGEST_ADDITION)
+                let is_later_work = |it: &HistoryEntry| {
+                    (scaling.at..=self.first.at).contains(&it.at()) && self.may_follow(it)
+                };
+                scaling.to > scaling.from
+                    && is_within(scaling.at, LONGEST_ADDITION)
+                    && !entries.iter().any(is_later_work)
             }
             // Work that was only interrupted during its check is done, but leaves its tags.
             HistoryEntry::Work(work) => {
@@ -137,6 +144,22 @@ impl<'a> RecordedOperation<'a> {
         }
     }
 
+    /// Returns true for work other than an addition that this recovery may have had to finish.
+    fn may_follow(&self, entry: &HistoryEntry) -> bool {
+        let is_ours = |id: DropletId| self.phases.contains_key(&id.0);
+        match entry {
+            HistoryEntry::Work(work) => work.droplets.iter().copied().any(is_ours),
+            HistoryEntry::Action(action, ..) => {
+                action.kind != "create" && action.droplet.is_some_and(is_ours)
+            }
+            HistoryEntry::Step(record) => {
+                let is_work = record.operation_kind().and_then(Kind::task).is_some();
+                is_work && record.droplet.map(DropletId).is_some_and(is_ours)
+            }
+            _ => false,
+        }
+    }
+
     /// Returns true if a release's row stands for this operation. It does for the steps that went
     /// well, and for the one that only gave the verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
@@ -144,7 +167,12 @@ impl<'a> RecordedOperation<'a> {
             return false;
         }
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
-        earlier.any(|release| self.is_done() || self.only_gives_verdict_on(release))
+        // Machines compete for the steps, and the one that loses has done nothing.
+        let has_lost_step = self.is_kind(Kind::Replace)
+            && self.phases.is_empty()
+            && self.last.outcome.as_deref() == Some("refused");
+        earlier
+            .any(|release| self.is_done() || has_lost_step || self.only_gives_verdict_on(release))
     }
 
     fn only_gives_verdict_on(&self, release: &PastRelease) -> bool {
@@ -442,7 +470,12 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
             names.insert(name.as_str());
         }
     }
-    let names = fit_names(&Vec::from_iter(names).join(", "));
+    let unnamed = scaling.to.abs_diff(scaling.from).saturating_sub(names.len());
+    let mut names = Vec::from_iter(names).join(", ");
+    if !names.is_empty() && unnamed > 0 {
+        names = format!("{names} and {unnamed} more");
+    }
+    let names = fit_names(&names);
 
     let kind = if scaling.to > scaling.from { "up" } else { "down" };
     let counts = format!("{} → {} droplets", scaling.from, scaling.to);

@@ -364,7 +364,10 @@ impl ClusterTask<'_> {
         } else if end.was_locked_out() && self.inbox.queue.outlasts_lost_lock() {
             let name = end.state.kind.words().name;
             let text = format!("{name} waits, because other work on the cluster has started first");
-            self.log(notice(Level::Info, text));
+            // A recovery only prepares a change, which waits on in any case.
+            if !end.state.kind.is_recovery() {
+                self.log(notice(Level::Info, text));
+            }
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.was_preempted);
         }
