@@ -321,3 +321,15 @@ fn a_log_in_json_has_its_failures_or_says_that_they_are_unknown() {
         assert_eq!(summary.total.sentence().to_string(), sentence);
     }
 }
+
+#[test]
+fn further_records_about_a_request_hide_no_failure() {
+    let step = r#"{"time":"@","method":"GET","path":"/cart","action":"start"}"#;
+    let end = r#"{"time":"@","method":"GET","path":"/cart","status":%s}"#;
+    for steps in 0..10 {
+        let mut lines = vec![("app_log", step); steps];
+        lines.push(("app_log", end));
+        let total = summarise_formats(&lines, 5, 500..600).total;
+        assert_eq!((total.requests, total.failed), (200, 40), "{steps}");
+    }
+}

@@ -16,6 +16,9 @@ use crate::model::cluster::DropletId;
 /// half because a container can write each request in two formats.
 const MIN_SHARE_WITH_STATUS: f64 = 0.4;
 
+/// The share of a log's records that must name their status for the others to be mere messages.
+const MIN_SHARE_WITH_NAMED_STATUS: f64 = 0.05;
+
 /// What one droplet has logged in the period.
 #[derive(Clone)]
 pub(super) struct DropletLog<'a> {
@@ -62,6 +65,7 @@ pub(super) struct Counted<'a> {
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
         let mut droplets = choose_requests(tally);
+        remove_messages(&mut droplets);
         forget_rare_statuses(&mut droplets);
         remove_copies(&mut droplets);
         let silences = find_silences(&droplets, period);
@@ -150,6 +154,24 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
         droplets.push(DropletLog { id, name, records, requests, silences: Vec::new() });
     }
     droplets
+}
+
+/// Removes the further lines that an application writes for a request, besides that with its status.
+fn remove_messages(droplets: &mut [DropletLog]) {
+    let mut by_log = BTreeMap::<NameId, Counts>::new();
+    for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
+        let outcome = if request.may_be_message { Outcome::Unknown } else { request.outcome };
+        by_log.entry(record.name(Field::Log)).or_default().count(outcome);
+    }
+    by_log.retain(|_, log| {
+        log.with_status as f64 >= MIN_SHARE_WITH_NAMED_STATUS * log.requests as f64
+    });
+
+    for droplet in droplets {
+        droplet.retain_requests(|record, request| {
+            !request.may_be_message || !by_log.contains_key(&record.name(Field::Log))
+        });
+    }
 }
 
 /// Forgets the outcomes in logs of which few lines have a status. Such a number is a size, or the log

@@ -78,6 +78,9 @@ pub struct RequestFacts {
     pub is_in_error_message: bool,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
+    /// Whether the line is a record without a known name for its status, as a message about a
+    /// request is.
+    pub may_be_message: bool,
     /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
     /// A hash of the path before folding, which identifies the same request in another log.
