@@ -381,7 +381,8 @@ async fn an_untouched_list_keeps_the_newest_row_in_view() {
     for change in [Change::Attach(id), Change::Detach(id)].into_iter().cycle().take(9) {
         machines.run(change, MINUTE / 2).await;
     }
-    machines.run(Change::Detach(machines.id("web002")), MINUTE / 2).await;
+    sleep(MINUTE * 2).await;
+    machines.run(Change::Detach(machines.id("web002")), MINUTE).await;
 
     let clusters = machines.watcher.state.borrow().clusters.clone();
     screen.update(|state| state.clusters = clusters);

@@ -114,11 +114,6 @@ impl WorkResult {
     const ALL: [Self; 5] =
         [Self::Done, Self::Unchecked, Self::Interrupted, Self::Refused, Self::Failed];
 
-    /// Returns true if the change was made, and nothing is known to be wrong with it.
-    pub(crate) fn is_done(self) -> bool {
-        matches!(self, Self::Done | Self::Unchecked)
-    }
-
     fn code(self) -> &'static str {
         match self {
             Self::Done => "done",

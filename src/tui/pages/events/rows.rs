@@ -135,8 +135,19 @@ impl EventRow {
                 seen.push(event.text().plain());
             }
         }
-        let reported = self.details.iter().rev().filter_map(outcome).find(|it| it.is_done());
-        reported.map_or_else(|| seen.join(", "), |result| result.text().plain())
+        for event in self.details.iter().rev() {
+            let EventKind::OperationEnded { kind, droplet, outcome } = &event.kind else {
+                continue;
+            };
+            // One recovery can finish the clones of several scale-ups, also those that had to wait.
+            if *kind == Kind::Preempted || (*kind == Kind::Recover && droplet.is_none()) {
+                break;
+            }
+            if outcome.is_done() {
+                return outcome.text().plain();
+            }
+        }
+        seen.join(", ")
     }
 
     fn wording(&self, context: &Context) -> Wording<'_> {

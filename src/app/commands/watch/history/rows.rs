@@ -471,11 +471,10 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
         }
     }
     let unnamed = scaling.to.abs_diff(scaling.from).saturating_sub(names.len());
-    let mut names = Vec::from_iter(names).join(", ");
+    let mut names = fit_names(&Vec::from_iter(names).join(", "));
     if !names.is_empty() && unnamed > 0 {
         names = format!("{names} and {unnamed} more");
     }
-    let names = fit_names(&names);
 
     let kind = if scaling.to > scaling.from { "up" } else { "down" };
     let counts = format!("{} → {} droplets", scaling.from, scaling.to);
