@@ -52,11 +52,7 @@ pub fn events() -> Vec<Example> {
         EventKind::TaskCrashed(s("task 7 panicked")),
         EventKind::Disconnected(outage),
         EventKind::Reconnected { after: MINUTES },
-        EventKind::DropletsAdded {
-            droplets: vec![DropletId(2)],
-            names: s("web002"),
-            scaled_at: None,
-        },
+        EventKind::DropletsAdded { droplets: vec![DropletId(2)], names: s("web002") },
         EventKind::DropletsRemoved {
             droplets: vec![DropletId(2), DropletId(3)],
             names: s("web002, web003"),

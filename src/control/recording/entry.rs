@@ -215,6 +215,9 @@ pub struct RecordedEvent {
     /// Unknown before 0.12.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) topic: Option<Topic>,
+    /// The time of the scale-up whose clones the event is about. Unknown before 0.14.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scaled_at: Option<i64>,
 }
 
 impl RecordedEvent {
@@ -229,6 +232,7 @@ impl RecordedEvent {
             symptom: None,
             witness: None,
             topic: None,
+            scaled_at: None,
         }
     }
 
@@ -236,7 +240,11 @@ impl RecordedEvent {
     pub(crate) fn restore(&self) -> Event {
         // Before 0.14.0, the steps of a release had a witness, but no topic.
         let topic = self.topic.or(self.witness.map(|_| Topic::ReleaseStep));
-        Event { topic, ..Event::new(0, time(self.at), self.restore_kind()) }
+        Event {
+            topic,
+            scaled_at: self.scaled_at.map(time),
+            ..Event::new(0, time(self.at), self.restore_kind())
+        }
     }
 
     fn restore_kind(&self) -> EventKind {

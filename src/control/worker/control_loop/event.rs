@@ -11,8 +11,8 @@ use super::state::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{
-    Advice, ClusterSpec, DropletId, Observation, Role, ScalingRecord, Stage, ToAdvice, WorkRecord,
-    WorkResult, advise, format_duration,
+    Advice, ClusterSpec, DropletId, Member, Observation, Role, ScalingRecord, Stage, ToAdvice,
+    WorkRecord, WorkResult, advise, format_duration,
 };
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
@@ -36,6 +36,8 @@ pub struct Event {
     /// How many times in a row the event happened.
     pub count: u32,
     pub(crate) topic: Option<Topic>,
+    /// The time of the scaling record of the new clones that the event is about.
+    pub(crate) scaled_at: Option<Timestamp>,
 }
 
 /// An event that is about to be recorded.
@@ -44,6 +46,7 @@ pub(super) struct NewEvent {
     pub kind: EventKind,
     pub logged_text: Advice,
     pub topic: Option<Topic>,
+    pub scaled_at: Option<Timestamp>,
 }
 
 impl NewEvent {
@@ -59,13 +62,23 @@ impl NewEvent {
             kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
             logged_text: problem.lasting_text(),
             topic,
+            scaled_at: None,
+        }
+    }
+
+    /// Ties an event about an addition to the scale-up that has created this clone.
+    pub fn tie_to(&mut self, clone: Option<&Member>, spec: &ClusterSpec) {
+        if self.topic == Some(Topic::Addition)
+            && let Some(record) = clone.and_then(|clone| clone.scaling_record(spec))
+        {
+            self.scaled_at = Some(record.at);
         }
     }
 }
 
 impl From<EventKind> for NewEvent {
     fn from(kind: EventKind) -> Self {
-        Self { logged_text: kind.text(), topic: kind.topic(), kind }
+        Self { logged_text: kind.text(), topic: kind.topic(), scaled_at: None, kind }
     }
 }
 
@@ -122,8 +135,6 @@ pub enum EventKind {
         droplets: Vec<DropletId>,
         /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
-        /// The start of the scale-up that has created the droplets, if there is one.
-        scaled_at: Option<Timestamp>,
     },
     /// Droplets were removed, and not by dropscale.
     DropletsRemoved {
@@ -404,7 +415,7 @@ impl EventKind {
             Self::Reconnected { after } => {
                 advise!("The cluster can be read again after {}", format_duration(*after))
             }
-            Self::DropletsAdded { droplets, names, .. } => {
+            Self::DropletsAdded { droplets, names } => {
                 advise!("{} joined the cluster", describe(droplets, names))
             }
             Self::DropletsRemoved { droplets, names } => {
@@ -504,7 +515,7 @@ fn describe(droplets: &[DropletId], names: &str) -> String {
 impl Event {
     /// Creates an event that has happened once.
     pub fn new(id: u64, at: Timestamp, kind: EventKind) -> Self {
-        Self { id, at, topic: kind.topic(), kind, count: 1 }
+        Self { id, at, topic: kind.topic(), scaled_at: None, kind, count: 1 }
     }
 
     /// Returns how important the event is.
@@ -575,14 +586,15 @@ impl ClusterState {
 
 /// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
 pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
-    let NewEvent { kind, logged_text, topic } = event.into();
-    if cluster.events.last().is_none_or(|last| last.kind != kind) {
-        kind.log(&cluster.spec.name, &logged_text);
+    let event = event.into();
+    if cluster.events.last().is_none_or(|last| last.kind != event.kind) {
+        event.kind.log(&cluster.spec.name, &event.logged_text);
     }
-    add(&mut cluster.events, at, kind, topic);
+    add(&mut cluster.events, at, event);
 }
 
-fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind, topic: Option<Topic>) {
+fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, event: NewEvent) {
+    let NewEvent { kind, topic, scaled_at, .. } = event;
     let events = Arc::make_mut(events);
     if let Some(last) = events.last_mut()
         && last.kind == kind
@@ -592,7 +604,7 @@ fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind, topic: Opti
         last.topic = topic.or(last.topic);
     } else {
         let id = events.last().map_or(0, |last| last.id + 1);
-        events.push(Event { id, at, kind, count: 1, topic });
+        events.push(Event { id, at, kind, count: 1, topic, scaled_at });
     }
 
     let surplus = events.len().saturating_sub(MAX_EVENTS);
@@ -611,7 +623,7 @@ mod tests {
     fn repeated_events_are_counted_with_the_time_of_the_last_one() {
         let mut events = Arc::default();
         for (second, on) in [(1, true), (2, true), (3, false), (4, true)] {
-            add(&mut events, at(second), EventKind::Autoscaling { on }, None);
+            add(&mut events, at(second), EventKind::Autoscaling { on }.into());
         }
         let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
         assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
@@ -621,7 +633,7 @@ mod tests {
     fn only_the_newest_events_are_kept() {
         let mut events = Arc::default();
         for second in 0..1500 {
-            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()), None);
+            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()).into());
         }
         assert_eq!((events.len(), events[0].at), (MAX_EVENTS, at(500)));
     }
@@ -631,7 +643,6 @@ mod tests {
         let event = EventKind::DropletsAdded {
             droplets: vec![DropletId(1)],
             names: "a\u{1b}[2J\nb".to_owned(),
-            scaled_at: None,
         };
         assert_eq!(event.text(), "a[2J b joined the cluster");
     }

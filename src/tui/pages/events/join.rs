@@ -89,8 +89,8 @@ impl<'a> Summary<'a> {
             return false;
         }
 
-        // The next scale-up can start before a refresh has seen the clones of this one.
-        if let EventKind::DropletsAdded { scaled_at: Some(scaled_at), .. } = row.event.kind {
+        // The next scale-up can start before the clones of this one have arrived.
+        if let Some(scaled_at) = row.event.scaled_at {
             let distance_s = (scaled_at.as_second() - self.started_at).abs();
             return self.kind == Kind::Up && distance_s <= TOLERANCE_S;
         }

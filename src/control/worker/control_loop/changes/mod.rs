@@ -123,6 +123,9 @@ impl Changes {
             events.push(event);
         }
         events.extend(self.notices.compare(evaluation));
+        for event in &mut events {
+            event.tie_to(event.kind.droplet().and_then(|id| observation.member(id)), spec);
+        }
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             let mut event = NewEvent::from(recommendation);
@@ -433,9 +436,8 @@ fn describe_arrivals(added: Vec<Member>, has_released: bool, spec: &ClusterSpec)
             Some(_) => Some(Topic::Addition),
             None => is_of_release.then_some(Topic::ReleaseStep),
         };
-        let kind =
-            EventKind::DropletsAdded { droplets: ids(&members), names: names(&members), scaled_at };
-        events.push(kind.about(topic));
+        let kind = EventKind::DropletsAdded { droplets: ids(&members), names: names(&members) };
+        events.push(NewEvent { scaled_at, ..kind.about(topic) });
     }
     events
 }

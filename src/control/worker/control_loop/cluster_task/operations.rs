@@ -17,7 +17,7 @@ use crate::control::scaling::{
     Steering,
 };
 use crate::control::worker::command::WaitingChange;
-use crate::control::worker::control_loop::event::{EventKind, Topic};
+use crate::control::worker::control_loop::event::{EventKind, NewEvent, Topic};
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
@@ -250,11 +250,14 @@ impl ClusterTask<'_> {
         if !kind.is_of_release() {
             let droplet = operation.change.droplet();
             let start = EventKind::OperationStarted { kind, droplet, reason: operation.reason() };
-            let topic = match self.state.observation() {
-                Some(seen) if kind.is_recovery() => Topic::of_recovery(seen, &self.state.spec),
-                _ => None,
-            };
-            self.log(start.about(topic));
+            let mut event = NewEvent::from(start);
+            if kind.is_recovery()
+                && let Some(seen) = self.state.observation()
+            {
+                event.topic = Topic::of_recovery(seen, &self.state.spec);
+                event.tie_to(seen.next_to_recover().first().copied(), &self.state.spec);
+            }
+            self.log(event);
         }
 
         let steering = self.controls.steering.for_next_operation();
