@@ -1,11 +1,13 @@
 //! What is going on in a cluster, whichever process does it. The headline, the status of a droplet,
 //! `status` and the refusals all describe the same [`CurrentWork`], which follows from the tags.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use super::activity::RETURN_TIME;
+use super::tags::table::SCALING_RECORD;
 use super::{
     Health, Lock, Member, Nonce, Observation, ReleaseState, Reservation, Role, SeriesPosition,
     Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration,
@@ -214,7 +216,7 @@ impl Observation {
             _ => false,
         });
         if !added.is_empty() {
-            return (WorkKind::Add, added);
+            return (WorkKind::Add, self.with_finished_siblings(&added));
         }
         let removed = unfinished(&|it| matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
         if !removed.is_empty() {
@@ -239,6 +241,19 @@ impl Observation {
         }
         let handed_over = unfinished(&Member::is_being_added);
         (if handed_over.is_empty() { WorkKind::Unknown } else { WorkKind::Add }, handed_over)
+    }
+
+    /// Returns these new clones, and those of the same scale-up that already serve.
+    fn with_finished_siblings(&self, clones: &[&Member]) -> Vec<&Member> {
+        let tags = clones.iter().flat_map(|clone| &clone.droplet.tags);
+        let records: BTreeSet<&String> =
+            tags.filter(|tag| tag.starts_with(SCALING_RECORD)).collect();
+        let is_of_addition = |member: &&Member| {
+            let is_sibling = member.droplet.tags.iter().any(|tag| records.contains(tag));
+            (is_sibling && member.is_in_rotation())
+                || clones.iter().any(|clone| clone.droplet.id == member.droplet.id)
+        };
+        self.members.iter().filter(is_of_addition).collect()
     }
 
     fn is_of_waiting_person(&self, lock: &Lock) -> bool {

@@ -51,7 +51,7 @@ pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
 pub(super) const OWNERSHIP: &str = "dropscale:clone:";
 pub(super) const UNCONFIRMED: &str = "dropscale-unconfirmed:";
 pub(super) const RESERVATION: &str = "dropscale-series:";
-pub(super) const SCALING_RECORD: &str = "dropscale-log:";
+pub(in crate::model::cluster) const SCALING_RECORD: &str = "dropscale-log:";
 pub(super) const WORK_RECORD: &str = "dropscale-work:";
 
 /// The first row that can read a tag counts, so the backoff of a release precedes that of the

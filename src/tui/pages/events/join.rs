@@ -115,7 +115,9 @@ impl<'a> Summary<'a> {
         let is_recent = at - self.ended_at.unwrap_or(self.started_at) <= MAX_DELAY_S;
         match (topic, row.event.level()) {
             // An interface that opens later finds the droplet outside, too.
-            (Some(Topic::TakeOut), Level::Info) if self.kind == Kind::Detach => true,
+            (Some(Topic::TakeOut), Level::Info | Level::Warning) if self.kind == Kind::Detach => {
+                true
+            }
             (Some(Topic::TakeOut), Level::Info) => !self.is_done && self.kind != Kind::Attach,
             (Some(Topic::TakeOut), Level::Done) => self.kind == Kind::Attach && is_recent,
             (Some(Topic::Power), Level::Done) => self.kind == Kind::PowerOn && is_recent,
