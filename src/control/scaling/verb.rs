@@ -36,6 +36,7 @@ impl From<Task> for Kind {
             Task::Reboot => Self::Reboot,
             Task::PowerCycle => Self::PowerCycle,
             Task::Command => Self::Roll,
+            Task::Recover => Self::Recover,
         }
     }
 }

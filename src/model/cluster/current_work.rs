@@ -231,7 +231,7 @@ impl Observation {
                 record.end.is_none_or(|end| end.result != WorkResult::Done)
             };
             let is_recovery = rolling.iter().all(is_left_over);
-            let kind = if is_recovery { WorkKind::Task(Task::Attach) } else { WorkKind::Unknown };
+            let kind = if is_recovery { WorkKind::Task(Task::Recover) } else { WorkKind::Unknown };
             return (kind, rolling);
         }
 
@@ -308,7 +308,7 @@ impl Observation {
         }
     }
 
-    fn last_work_on(&self, member: &Member) -> Option<&WorkRecord> {
+    pub(crate) fn last_work_on(&self, member: &Member) -> Option<&WorkRecord> {
         self.work_records.iter().rfind(|record| record.droplets.contains(&member.droplet.id))
     }
 
@@ -319,7 +319,7 @@ impl Observation {
             let is_put_back = member.is_rolling()
                 && self.lock().is_some_and(|lock| {
                     let work = self.work_under(lock);
-                    work.kind == WorkKind::Task(Task::Attach) && work.has_droplet(member)
+                    work.kind == WorkKind::Task(Task::Recover) && work.has_droplet(member)
                 });
             if is_put_back && !member.is_in_rotation() {
                 return Some("joining");
@@ -334,8 +334,8 @@ impl Observation {
             Task::Reboot | Task::PowerCycle => "rebooting",
             Task::PowerOn if !member.is_active() => "booting",
             Task::Command if !is_back => "running",
-            Task::Attach if !is_back => "joining",
-            Task::Attach | Task::PowerOn | Task::Command => "checking",
+            Task::Attach | Task::Recover if !is_back => "joining",
+            Task::Attach | Task::Recover | Task::PowerOn | Task::Command => "checking",
         })
     }
 
@@ -360,7 +360,7 @@ impl Observation {
 
         let returned_at = match record.task {
             Task::Detach => return false,
-            Task::Attach | Task::PowerOn => record.at,
+            Task::Attach | Task::Recover | Task::PowerOn => record.at,
             // No tag has the time of the return, but the first result follows it within a step.
             Task::Reboot | Task::PowerCycle | Task::Command => {
                 record.at.max(failing_since - timing.metrics_step)

@@ -13,7 +13,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{DropletStep, Kind, OperationState, Phase, StepState, reconstruct};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    CurrentWork, DropletId, Member, Observation, ReleaseState, Stage, WorkKind, elapsed,
+    CurrentWork, DropletId, Member, Observation, ReleaseState, Stage, Task, WorkKind, elapsed,
     format_duration, format_time_left, short_list,
 };
 use crate::model::policy::ScalingAction;
@@ -270,6 +270,7 @@ fn apparent_kind(operation: &OperationState, context: &Context) -> Kind {
     let own = all_work.iter().find(|work| work.nonce == operation.nonce);
     // A recovery can do different things to its droplets.
     match own.filter(|work| work.droplets.len() == operation.clones.len()) {
+        Some(work) if work.kind == WorkKind::Task(Task::Recover) => Kind::Attach,
         Some(work) => work.kind.into(),
         None => Kind::Recover,
     }

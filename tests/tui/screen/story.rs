@@ -413,3 +413,21 @@ async fn history_credits_no_step_of_a_release_to_digitalocean() {
         assert!(rows.iter().all(|row| row[3] != "DigitalOcean"), "{rows:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn every_machine_says_who_has_put_back_what_an_interruption_left_out() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let (report, started) = watch_for(Phase::Drain);
+    let reboot = Change::Reboot(machines.id("web001"), RebootMethod::Graceful);
+    let controller = machines.bench.controller().with_host("ci-8".into());
+    controller.run(Operation::requested(reboot), report, started).await;
+    sleep(MINUTE).await;
+    machines.run(Change::Recover, MINUTE * 2).await;
+
+    let rows = machines.common_rows().await;
+    let expected = ["! ci-8 was interrupted while rebooting web001", "✓ ci-7 has put web001 back"];
+    assert_eq!(texts(&rows), expected);
+    for rows in machines.histories().await {
+        assert_eq!(rows.iter().map(|row| &row[0]).collect::<Vec<_>>(), ["reboot", "recover"]);
+    }
+}

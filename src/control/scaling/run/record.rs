@@ -8,9 +8,11 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Run, lock};
-use crate::control::scaling::{Outcome, Plan};
+use crate::control::scaling::{Kind, Outcome, Plan};
 use crate::io::cloud::{Cloud, CloudError};
-use crate::model::cluster::{DropletId, Observation, WorkEnd, WorkRecord, WorkResult};
+use crate::model::cluster::{
+    DropletId, Member, Observation, Task, WorkEnd, WorkRecord, WorkResult,
+};
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,9 +30,9 @@ pub struct StartedWork {
 impl Run {
     /// Records the start of the planned work, if this kind of operation has a record.
     pub(super) async fn record_start(&self, plan: &Plan, observation: &Observation) {
-        let Some(task) = self.operation.kind().task() else { return };
         let Some(base) = observation.base_member() else { return };
         let droplets: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
+        let Some(task) = self.task(&droplets, observation) else { return };
         let Some(first) = droplets.iter().min().and_then(|id| observation.member(*id)) else {
             return;
         };
@@ -56,6 +58,20 @@ impl Run {
         });
         let limit = if self.operation.change.is_urgent() { URGENT_TIMEOUT } else { WRITE_TIMEOUT };
         self.try_recording(limit, self.add_record(&started.record, started.base)).await;
+    }
+
+    /// A recovery only has a record if it puts droplets back. Otherwise it is a part of a scaling, or
+    /// removes the tags of work that is done.
+    fn task(&self, droplets: &[DropletId], observation: &Observation) -> Option<Task> {
+        if self.operation.kind() != Kind::Recover {
+            return self.operation.kind().task();
+        }
+        let is_left_out = |member: &Member| {
+            let end = observation.last_work_on(member).and_then(|record| record.end);
+            member.is_rolling() && end.is_none_or(|end| end.result != WorkResult::Unchecked)
+        };
+        let puts_back = droplets.iter().all(|id| observation.member(*id).is_some_and(is_left_out));
+        puts_back.then_some(Task::Recover)
     }
 
     /// Returns the record with the result, if the start was recorded.

@@ -50,6 +50,8 @@ pub enum Task {
     /// A step of `run --rolling`.
     #[serde(rename = "run")]
     Command,
+    /// A recovery puts back what a reboot or a command has left outside.
+    Recover,
 }
 
 /// The place of an operation in a series.
@@ -84,8 +86,15 @@ pub enum WorkResult {
 }
 
 impl Task {
-    const ALL: [Self; 6] =
-        [Self::Detach, Self::Attach, Self::PowerOn, Self::Reboot, Self::PowerCycle, Self::Command];
+    const ALL: [Self; 7] = [
+        Self::Detach,
+        Self::Attach,
+        Self::PowerOn,
+        Self::Reboot,
+        Self::PowerCycle,
+        Self::Command,
+        Self::Recover,
+    ];
 
     fn code(self) -> &'static str {
         match self {
@@ -95,13 +104,14 @@ impl Task {
             Self::Reboot => "reboot",
             Self::PowerCycle => "power-cycle",
             Self::Command => "run",
+            Self::Recover => "recover",
         }
     }
 
     pub(crate) fn verb(self) -> Verb {
         match self {
             Self::Detach => Verb::TAKE_OUT,
-            Self::Attach => Verb::PUT_BACK,
+            Self::Attach | Self::Recover => Verb::PUT_BACK,
             Self::PowerOn => Verb::POWER_ON,
             Self::Reboot => Verb::REBOOT,
             Self::PowerCycle => Verb::POWER_CYCLE,

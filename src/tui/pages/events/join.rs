@@ -187,7 +187,7 @@ fn absorb(
 fn find_records(rows: &[EventRow]) -> Vec<Option<usize>> {
     let records = summarize(rows, EventRow::is_record);
     let mut owners = vec![None; rows.len()];
-    for (index, operation) in summarize(rows, |row| !row.is_record() && !row.is_recovery()) {
+    for (index, operation) in summarize(rows, |row| !row.is_record() && may_have_record(row)) {
         let record = records.iter().find(|(_, record)| operation.has_written(record));
         owners[index] = record.map(|(owner, _)| *owner);
     }
@@ -221,7 +221,7 @@ fn find_cause(row: &EventRow, operations: &[(usize, Summary<'_>)]) -> Option<usi
 
     // A droplet that was put back since has been taken out by somebody who leaves no record.
     let has_put_back = |(_, later): &(usize, Summary<'_>)| {
-        later.kind == Kind::Attach
+        matches!(later.kind, Kind::Attach | Kind::Recover)
             && later.may_concern(row.droplet())
             && later.is_done
             && later.ended_at.is_some_and(|end| end < row.event.at.as_second())
@@ -244,6 +244,11 @@ fn resolves(later: &EventRow, problem: &EventRow) -> bool {
         _ => later.is_recovery() && level_of(later) == Level::Done,
     };
     is_end && is_same_droplet && later.event.topic == problem.event.topic
+}
+
+/// Of the recoveries, only those that put droplets back have a record.
+fn may_have_record(row: &EventRow) -> bool {
+    !row.is_recovery() || row.event.topic == Some(Topic::Return)
 }
 
 fn may_have_effects(row: &EventRow) -> bool {

@@ -94,7 +94,7 @@ fn is_of_work(action: &DropletAction, work: &WorkRecord) -> bool {
     let kinds: &[&str] = match work.task {
         Task::Reboot => &["reboot"],
         Task::PowerCycle => &["power_cycle"],
-        Task::PowerOn => &["power_on"],
+        Task::PowerOn | Task::Recover => &["power_on"],
         Task::Detach | Task::Attach | Task::Command => &[],
     };
     let time = work.end.map_or(Lock::LEASE, |end| elapsed(work.at, end.at) + SECOND);

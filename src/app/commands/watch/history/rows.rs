@@ -15,8 +15,8 @@ use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
 use crate::io::cloud::{ActionStatus, DropletAction, SentRequest};
 use crate::model::cluster::{
-    DropletId, Lock, ReleaseState, ScalingRecord, Tag, TagValue, Version, WorkRecord, WorkResult,
-    elapsed, format_duration,
+    DropletId, Lock, ReleaseState, ScalingRecord, Tag, TagValue, Task, Version, WorkRecord,
+    WorkResult, elapsed, format_duration,
 };
 use crate::model::release::PastRelease;
 use crate::util::text::fit_name;
@@ -483,8 +483,6 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
 }
 
 fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
-    const BY_HAND: &str = "requested by hand";
-
     // These are the words that the history file has for the same results.
     let (result, remark) = match work.end {
         None => (colored("unfinished", Ink::Warning), None),
@@ -499,7 +497,12 @@ fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
             (end_result(Some(outcome), Some(elapsed(work.at, end.at).as_secs_f64())), remark)
         }
     };
-    let reason = remark.map_or_else(|| BY_HAND.to_owned(), |it| format!("{it} ({BY_HAND})"));
+    let cause = if work.task == Task::Recover {
+        "an earlier operation is unfinished"
+    } else {
+        "requested by hand"
+    };
+    let reason = remark.map_or_else(|| cause.to_owned(), |it| format!("{it} ({cause})"));
 
     let kind = Kind::from(work.task).key();
     let mut row = plain_row(work.at, [kind, &work.names(), "", &reason, &work.host], style);
