@@ -202,7 +202,15 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
     let period = operation.period();
     let is_harmed =
         operation.droplets.values().any(|name| truth.has_fault(name, operation.ended_at));
-    let has_worked = operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &period));
+    // A command leaves no trace in the simulator if its droplet was outside already.
+    let was_outside = |id: &u64| {
+        let mut states = truth.during(&period).iter().filter_map(|sample| sample.droplets.get(id));
+        verb == Verb::Run && states.all(|droplet| !droplet.is_attached)
+    };
+    let has_worked = operation
+        .droplets
+        .keys()
+        .all(|id| truth.has_happened(verb, *id, &period) || was_outside(id));
 
     // Only the check of the droplet follows these steps, and nobody has to wait for it.
     let is_single_step = matches!(verb, Verb::PutBack | Verb::TakeOut);

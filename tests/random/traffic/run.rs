@@ -23,6 +23,9 @@ use crate::random::monitor::{Monitor, Violation};
 use crate::sample::sample;
 use crate::simulation::Simulation;
 
+/// Events name the machine, and snapshots must not depend on the real one.
+const HOST: &str = "bastion";
+
 const EPOCH_S: i64 = 1_780_000_020;
 pub const MINUTE: Duration = Duration::from_secs(60);
 
@@ -139,15 +142,14 @@ impl Stage {
 
     /// Starts a control loop without a screen, so that it reads no metrics for charts.
     pub fn start_service(&self) -> Handle {
-        let setup =
-            Setup { focus: None, ..Setup::new(vec![self.setup.clone()], self.nonces.clone()) };
-        driving::start(self.cloud.clone(), setup)
+        let setup = Setup::new(vec![self.setup.clone()], self.nonces.clone());
+        driving::start(self.cloud.clone(), Setup { focus: None, host: HOST.into(), ..setup })
     }
 
     pub fn start_interface(&self, auto: bool) -> Handle {
         let setup =
             Setup::new(vec![ClusterSetup { auto, ..self.setup.clone() }], self.nonces.clone());
-        driving::start(self.cloud.clone(), setup)
+        driving::start(self.cloud.clone(), Setup { host: HOST.into(), ..setup })
     }
 
     async fn run_service(&self) {
