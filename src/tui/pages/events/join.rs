@@ -239,8 +239,11 @@ fn level_of(row: &EventRow) -> Level {
 fn resolves(later: &EventRow, problem: &EventRow) -> bool {
     let is_same_droplet = later.droplet().zip(problem.droplet()).is_none_or(|(a, b)| a == b);
     let is_end = match later.event.kind {
-        EventKind::FindingResolved { .. } => true,
-        EventKind::Finding { level: Level::Info, .. } => later.event.topic == Some(Topic::Removal),
+        // The recording restores the end of a problem as a finding.
+        EventKind::FindingResolved { .. } | EventKind::Finding { level: Level::Done, .. } => true,
+        EventKind::Finding { level: Level::Info, .. } => {
+            later.event.topic.is_some_and(Topic::is_of_scaling)
+        }
         _ => later.is_recovery() && level_of(later) == Level::Done,
     };
     is_end && is_same_droplet && later.event.topic == problem.event.topic

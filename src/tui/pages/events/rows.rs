@@ -113,7 +113,20 @@ impl EventRow {
 
     /// Returns the detail that says what is wrong with the operation, unless that has been resolved.
     fn problem(&self) -> Option<&Event> {
-        let results = self.details.iter().filter(|event| event.level() != Level::Info);
+        // The clone that a warning was about may also have been confirmed or deleted since.
+        let is_news_of_clone = |event: &Event| {
+            let has_warned = |other: &Event| {
+                matches!(other.kind, EventKind::Finding { level: Level::Warning, .. })
+                    && other.kind.droplet() == event.kind.droplet()
+            };
+            matches!(event.kind, EventKind::Finding { .. })
+                && event.topic == Some(Topic::Addition)
+                && self.details.iter().any(has_warned)
+        };
+        let results = self
+            .details
+            .iter()
+            .filter(|event| event.level() != Level::Info || is_news_of_clone(event));
         let last = results.max_by_key(|event| event.at)?;
         let is_addition = matches!(&self.event.kind, EventKind::Scaled(it) if it.to > it.from);
         let is_undone = is_addition && last.topic == Some(Topic::Removal);
@@ -127,14 +140,6 @@ impl EventRow {
 
     /// Returns what the operation is known to have done to its droplets.
     fn last_result(&self) -> String {
-        let mut seen = Vec::new();
-        for event in &self.details {
-            let is_change_of_count = event.topic == Some(Topic::Removal)
-                && matches!(event.kind, EventKind::Finding { level: Level::Done, .. });
-            if is_change_of_count || matches!(event.kind, EventKind::DropletsAdded { .. }) {
-                seen.push(event.text().plain());
-            }
-        }
         for event in self.details.iter().rev() {
             let EventKind::OperationEnded { kind, droplet, outcome } = &event.kind else {
                 continue;
@@ -147,7 +152,11 @@ impl EventRow {
                 return outcome.text().plain();
             }
         }
-        seen.join(", ")
+
+        // A deletion can be seen after the next scale-down has started, so only arrivals are certain.
+        let arrivals =
+            self.details.iter().filter(|it| matches!(it.kind, EventKind::DropletsAdded { .. }));
+        arrivals.map(|event| event.text().plain()).collect::<Vec<_>>().join(", ")
     }
 
     fn wording(&self, context: &Context) -> Wording<'_> {
