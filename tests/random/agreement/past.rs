@@ -244,6 +244,16 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
         }
         return Err((Law::TrueRow, "reports a change that has not happened"));
     }
+    // Putting back what a failed reboot or command has left outside is an operation of its own.
+    let has_left_out = |operation: &Operation| {
+        matches!(operation.verb, Some(Verb::Reboot | Verb::Run))
+            && operation.ending == Some(Ending::Failed)
+            && operation.ended_at <= row.at + PRECISION
+            && claim.names.iter().any(|name| operation.has_droplet(name))
+    };
+    if row.text.starts_with("recover ") && truth.operations.iter().any(has_left_out) {
+        return Ok(());
+    }
     if IS_BOOKKEEPING.is_match(&row.text) {
         return Err((Law::OneRow, "is a detail of an operation's row"));
     }

@@ -96,10 +96,16 @@ impl Claim {
         };
         let counts = pair(&COUNTS);
         let direction = counts.map(|(from, to)| if to > from { Verb::Add } else { Verb::Remove });
+        // The reason in the row of a scaling can name a droplet that has failed. Its own follow a gap.
+        let is_scaling = COUNTS.find(text).is_some_and(|found| found.start() == 0);
+        let subject = match text.split_once("  ") {
+            Some((_, result)) if is_scaling => result,
+            _ => text,
+        };
         let hosts = [CI, BASTION, LAPTOP, SERVER, "DigitalOcean"];
         Self {
             verb: direction.or(Verb::find(STEPS.split(text).next().unwrap())),
-            names: names(text),
+            names: names(subject),
             is_shortened: text.contains(" … web"),
             count: SEVERAL.captures(text).map(|found| found[1].parse().unwrap()),
             counts,

@@ -428,6 +428,10 @@ async fn every_machine_says_who_has_put_back_what_an_interruption_left_out() {
     let expected = ["! ci-8 was interrupted while rebooting web001", "✓ ci-7 has put web001 back"];
     assert_eq!(texts(&rows), expected);
     for rows in machines.histories().await {
-        assert_eq!(rows.iter().map(|row| &row[0]).collect::<Vec<_>>(), ["reboot", "recover"]);
+        assert_eq!(
+            rows.iter().map(|row| &row[0]).collect::<Vec<_>>(),
+            ["reboot", "recover"],
+            "{rows:?}"
+        );
     }
 }
