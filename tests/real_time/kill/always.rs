@@ -68,7 +68,10 @@ pub fn droplets(world: &World) -> BTreeMap<u64, Seen> {
         tags: droplet
             .tags
             .iter()
-            .filter(|tag| !tag.starts_with("dropscale-seen:") && !tag.starts_with("dropscale-log:"))
+            .filter(|tag| {
+                let records = ["dropscale-seen:", "dropscale-log:", "dropscale-work:"];
+                !records.iter().any(|start| tag.starts_with(start))
+            })
             .cloned()
             .collect(),
         is_attached: members.contains_key(&droplet.id),

@@ -194,6 +194,10 @@ fn work(
     let mut journal = OpenOptions::new().create(true).append(true).open(journal).unwrap();
     for tick in 1.. {
         while let Ok(command) = received.try_recv() {
+            // Every dialog sends this, and it changes nothing.
+            if matches!(command, Command::ReadLock { .. }) {
+                continue;
+            }
             writeln!(journal, "{command:?}").unwrap();
             assert!(role != Role::Crashing, "test panic of the worker");
             if role == Role::Ending {
