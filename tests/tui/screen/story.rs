@@ -45,7 +45,7 @@ impl Machines {
     async fn start(bench: Bench) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let journal = Arc::new(JournalWriter::new(folder.path(), Author::default()));
-        let count = AtomicU64::new(1);
+        let count = AtomicU64::new(1 << 40);
         let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
         let setup = Setup {
             host: "ci-7".into(),
