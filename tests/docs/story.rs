@@ -101,7 +101,7 @@ async fn untouched_the_demo_has_one_rise_and_one_fall() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn whenever_the_demo_starts_the_rise_and_the_fall_take_one_step_each() {
-    let change = Regex::new("[▲▼] ([0-9] → [0-9]) droplets: CPU [0-9]").unwrap();
+    let change = Regex::new(" 12:[0-9:]+ [▲▼] ([0-9] → [0-9]) droplets: CPU").unwrap();
     // The metrics have a step of three seconds.
     for offset_ms in (0..3000).step_by(300) {
         let now = fixtures::now() + Duration::from_millis(offset_ms);
