@@ -1,6 +1,6 @@
 //! Key bindings. The table in `table` is the source for key handling, the help, the footer, the
 //! command palette, the configuration and the documentation, which all call a key by
-//! [`KeyAction::label`]. `overrides` applies the key bindings from the configuration.
+//! `KeyAction::label`. `overrides` applies the key bindings from the configuration.
 
 mod action;
 mod key;

@@ -71,6 +71,7 @@ pub struct LineFacts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
