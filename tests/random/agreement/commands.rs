@@ -67,7 +67,7 @@ impl CiJob<'_> {
                 self.breaking(clone, mishap, reboot).await;
             }
             Job::RebootAll => {
-                self.breaking(clone, mishap, self.reboot_all(observation, mishap)).await
+                self.breaking(clone, mishap, self.reboot_all(observation, mishap)).await;
             }
             Job::RunRolling => self.run_rolling(observation, clone, mishap).await,
             Job::Replace => self.replace(clone, mishap).await,
