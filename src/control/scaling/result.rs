@@ -293,7 +293,7 @@ pub struct OperationEnd {
 }
 
 impl OperationEnd {
-    /// Makes a check that was not awaited a failure. The history says what was done, but a script
+    /// Turns an interrupted check into a failure. The history says what was done, but a script
     /// must not take that for a droplet that works.
     pub(crate) fn require_checks(&mut self) {
         if self.state.is_unchecked()

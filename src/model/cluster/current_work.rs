@@ -127,11 +127,12 @@ impl CurrentWork<'_> {
         if let Some(series) = self.series {
             return format!("{text} ({})", series.describe());
         }
-        match observation.release.as_ref().filter(|_| self.is_release_step(observation)) {
-            Some(it) if it.state == ReleaseState::Rejected => format!("{text} for a rollback"),
-            Some(_) => format!("{text} for a release"),
-            None => text,
+        if !self.is_release_step(observation) {
+            return text;
         }
+        let is_rollback =
+            observation.release.as_ref().is_some_and(|it| it.state == ReleaseState::Rejected);
+        format!("{text} for a {}", if is_rollback { "rollback" } else { "release" })
     }
 
     pub fn is_release_step(&self, observation: &Observation) -> bool {
@@ -146,8 +147,12 @@ impl CurrentWork<'_> {
 
     fn passed(&self, observation: &Observation) -> Duration {
         // An addition can get further clones while it runs.
-        let newest_clone = self.droplets.last().filter(|_| self.kind == WorkKind::Add);
-        elapsed(newest_clone.map_or(self.started_at, |it| it.droplet.created_at), observation.at)
+        if self.kind == WorkKind::Add
+            && let Some(newest) = self.droplets.last()
+        {
+            return elapsed(newest.droplet.created_at, observation.at);
+        }
+        elapsed(self.started_at, observation.at)
     }
 
     fn usual_time(&self, observation: &Observation) -> Duration {
@@ -314,7 +319,10 @@ impl Observation {
 
     /// Returns the status of a droplet while a task works on it, or while it returns from one.
     pub(crate) fn work_word(&self, member: &Member) -> Option<&'static str> {
-        let record = self.last_work_on(member).filter(|_| !member.is_unfinished())?;
+        if member.is_unfinished() {
+            return None;
+        }
+        let record = self.last_work_on(member)?;
         if !self.is_running(record) {
             let is_put_back = member.is_rolling()
                 && self.lock().is_some_and(|lock| {

@@ -174,7 +174,7 @@ fn remove_messages(droplets: &mut [DropletLog]) {
     }
 }
 
-/// Forgets the outcomes in logs of which few lines have a status. Such a number is a size, or the log
+/// Ignores the statuses of a log if few of its lines have one. Such a number is a size, or the log
 /// only has the status of failures.
 fn forget_rare_statuses(droplets: &mut [DropletLog]) {
     let mut by_log = BTreeMap::<NameId, Counts>::new();

@@ -32,7 +32,7 @@ impl ClusterState {
     /// Returns the cluster after the work that a change waits for, or `None` if the present counts.
     fn expect_before(&self, change: &WaitingChange) -> Option<ExpectedCluster<'_>> {
         let present = self.observation()?;
-        // The next step of a running release depends on its verdict, which nobody can foresee.
+        // The next step of a running release depends on its verdict, which is still unknown.
         if change.kind().is_of_release() && present.releasing.is_some() {
             return None;
         }

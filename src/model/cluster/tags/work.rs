@@ -255,7 +255,7 @@ impl WorkRecord {
         &records[count_expired(records, |record| record.at, now)..]
     }
 
-    /// Returns those of these tags whose records are no longer kept.
+    /// Returns the tags whose records have expired.
     pub(crate) fn expired_tags(prefix: &str, tags: &[&str], now: Timestamp) -> Vec<String> {
         let records = Self::parse_all(prefix, tags.iter().copied());
         let kept: BTreeSet<&Nonce> = Self::kept(&records, now).iter().map(|it| &it.nonce).collect();

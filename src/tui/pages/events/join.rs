@@ -199,9 +199,10 @@ fn find_causes(rows: &[EventRow]) -> Vec<Option<usize>> {
     let operations = summarize(rows, |row| row.is_record() || may_have_effects(row));
     let mut owners: Vec<_> = rows.iter().map(|row| find_cause(row, &operations)).collect();
     for (index, row) in rows.iter().enumerate() {
-        let Some(owner) = owners[index].filter(|_| level_of(row) >= Level::Warning) else {
+        let Some(owner) = owners[index] else { continue };
+        if level_of(row) < Level::Warning {
             continue;
-        };
+        }
         if let Some(end) = (index + 1..rows.len()).find(|later| resolves(&rows[*later], row)) {
             // Another scaling may have started by then, whose row would hide that the problem is over.
             owners[end] = Some(owner);

@@ -161,7 +161,7 @@ impl ClusterTask<'_> {
             Some(News::Removal(clone)) => running.leaving = clone,
             Some(News::Message(level, text)) => {
                 // Other machines only have the rows of the steps, so a remark is a detail of the last one.
-                let topic = running.last_step.filter(|_| level == Level::Info);
+                let topic = if level == Level::Info { running.last_step } else { None };
                 self.log(EventKind::Finding { level, droplet, text }.about(topic));
             }
             None => {
