@@ -1,10 +1,11 @@
 //! What autoscaling did after an evaluation, for `auto` and the service.
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::json;
 use crate::control::next::plan_dry_run;
-use crate::control::scaling::{OperationState, Plan};
+use crate::control::scaling::{OperationState, Outcome, Plan};
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{ClusterSpec, ToAdvice};
 use crate::model::policy::{Refusal, ScalingAction};
@@ -33,6 +34,14 @@ impl AutoResult {
             Some(Ok(plan)) => Self::Planned(Box::new(plan)),
             Some(Err(refusal)) => Self::Refused(refusal),
         }
+    }
+
+    /// Returns the end of a successful recovery. A status from before that time would advise
+    /// finishing what is finished by now.
+    pub fn recovered_at(&self) -> Option<Timestamp> {
+        let Self::Operation(operation) = self else { return None };
+        let is_done = operation.outcome.as_ref().is_some_and(Outcome::is_done);
+        if is_done && operation.kind.is_recovery() { operation.ended_at } else { None }
     }
 
     /// Returns the document of `auto`. It starts with that of `status`, which recommended `action`.

@@ -36,16 +36,23 @@ pub async fn print(
         }
 
         let connection = states.borrow().clusters[0].connection.clone();
-        let result = match connection {
+        let certificates = certificate_problems(&config, &reviews);
+        let round = match connection {
             ConnectionState::Failing { error, .. } => Err(error),
-            _ => auto(&config, &mut states, &certificate_problems(&config, &reviews)).await,
+            _ => Round::wait_for_end(&config, &mut states).await,
+        };
+        // The evaluation after a recovery can start an operation, so it gets its own line too.
+        printed_refresh = refreshed_at(&states.borrow().clusters[0]);
+
+        let result = match round {
+            Ok(round) => round.document(&config, &mut states, &certificates).await,
+            Err(error) => Err(error),
         };
         let mut document = result.unwrap_or_else(|error| json!({ "error": error }));
         document["cluster"] = config.cluster().spec.name.as_str().into();
 
         // An error means that the reader has closed the output, which ends the service.
         let _ = console.document_line(&document);
-        printed_refresh = refreshed_at(&states.borrow().clusters[0]);
     }
 }
 
@@ -85,21 +92,55 @@ pub async fn auto(
     states: &mut watch::Receiver<Arc<AppState>>,
     certificates: &[Notice],
 ) -> Result<Value, String> {
-    let state = Arc::clone(&states.borrow());
-    let document = status(config, &state, certificates)?;
-    let evaluation = evaluation(&state.clusters[0])?;
+    Round::wait_for_end(config, states).await?.document(config, states, certificates).await
+}
 
-    let result = if is_scaling(&state.clusters[0]) {
-        let ended =
-            states.wait_for(|state| !is_scaling(&state.clusters[0])).await.map_err(|_| STOPPED)?;
-        let operation = ended.clusters[0].operation.as_deref().ok_or(STOPPED)?;
-        AutoResult::Operation(Box::new(operation.clone()))
-    } else if let Some(refusal) = state.refusal() {
-        AutoResult::plan(evaluation, &config.cluster().spec, refusal)
-    } else {
-        AutoResult::NoChange
-    };
-    Ok(result.document(&document, evaluation.decision.action))
+/// An evaluation, and what autoscaling did about it.
+struct Round {
+    state: Arc<AppState>,
+    result: AutoResult,
+}
+
+impl Round {
+    async fn wait_for_end(
+        config: &Config,
+        states: &mut watch::Receiver<Arc<AppState>>,
+    ) -> Result<Self, String> {
+        let state = Arc::clone(&states.borrow());
+        let evaluation = evaluation(&state.clusters[0])?;
+
+        let result = if is_scaling(&state.clusters[0]) {
+            let ended = states
+                .wait_for(|state| !is_scaling(&state.clusters[0]))
+                .await
+                .map_err(|_| STOPPED)?;
+            let operation = ended.clusters[0].operation.as_deref().ok_or(STOPPED)?;
+            AutoResult::Operation(Box::new(operation.clone()))
+        } else if let Some(refusal) = state.refusal() {
+            AutoResult::plan(evaluation, &config.cluster().spec, refusal)
+        } else {
+            AutoResult::NoChange
+        };
+        Ok(Self { state, result })
+    }
+
+    async fn document(
+        mut self,
+        config: &Config,
+        states: &mut watch::Receiver<Arc<AppState>>,
+        certificates: &[Notice],
+    ) -> Result<Value, String> {
+        if let Some(recovered_at) = self.result.recovered_at() {
+            // After an error, the time of the next attempt ends the wait, and the old status stays.
+            let is_later =
+                |state: &Arc<AppState>| refreshed_at(&state.clusters[0]) >= Some(recovered_at);
+            if let Ok(later) = states.wait_for(is_later).await {
+                self.state = Arc::clone(&later);
+            }
+        }
+        let action = evaluation(&self.state.clusters[0])?.decision.action;
+        Ok(self.result.document(&status(config, &self.state, certificates)?, action))
+    }
 }
 
 fn evaluation(cluster: &ClusterState) -> Result<&Evaluation, String> {

@@ -14,7 +14,9 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
+use dropscale::cluster::{Nonce, OperationTag};
 use dropscale::simulator::{ApiError, ApiFault, LastingFault};
+use jiff::{SignedDuration, Timestamp};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -217,6 +219,19 @@ fn each_evaluation_is_a_document_on_standard_output() {
     api.world.with(|world| world.inject(|_| ApiFault::Error(ApiError::unauthorized())));
     let document = service.wait_for_document(|document| document["status"].is_null());
     assert!(document["error"].as_str().unwrap().contains("token"), "{document}");
+    service.stop();
+}
+
+#[test]
+fn the_document_of_a_recovery_has_the_status_afterwards() {
+    let api = Api::new(2, 0.25);
+    let at = Timestamp::now() - SignedDuration::from_mins(1);
+    api.tag("web002", &OperationTag { at, nonce: Nonce::new(1) }.draining());
+
+    let service = Service::start(&api, &cluster("web", "web"), &[]);
+    let document = service.wait_for_document(|document| document["recovery"]["success"] == true);
+    let status = document["status"].to_string();
+    assert!(!status.contains("web002") && !status.contains("doctor --fix"), "{status}");
     service.stop();
 }
 

@@ -63,13 +63,14 @@ impl AutoRun {
         };
         let exit = operator.exit_code(&operation);
 
-        // The status from before a recovery would advise finishing what is finished by now.
-        let has_recovered = operation.kind.is_recovery() && exit == Exit::Done;
-        if has_recovered && let Some(current) = evaluate_again(&mut operator).await {
+        let result = AutoResult::Operation(Box::new(operation));
+        if result.recovered_at().is_some()
+            && let Some(current) = evaluate_again(&mut operator).await
+        {
             evaluation = current;
             history = operator.controller.history().0.droplets().clone();
         }
-        Ok(Self { evaluation, history, result: AutoResult::Operation(Box::new(operation)), exit })
+        Ok(Self { evaluation, history, result, exit })
     }
 
     fn status<'a>(&'a self, session: &'a Session) -> StatusValues<'a> {
