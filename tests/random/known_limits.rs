@@ -22,12 +22,6 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
     },
     KnownLimit {
         long_test: "many_seeds_of_rollouts",
-        seed: 185,
-        fault: "in minute 100, 4 droplets are left at 10",
-        reason: "just after a droplet has left, the estimate of the load is too low (docs/series.md)",
-    },
-    KnownLimit {
-        long_test: "many_seeds_of_rollouts",
         seed: 3886,
         fault: "Release from minute 2 blames a good version for errors",
         reason: "the errors of an overload match the canary's share by chance (docs/release-rules.md)",

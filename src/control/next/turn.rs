@@ -194,7 +194,7 @@ fn turn_with_room(
     decision: &Decision,
     observation: &Observation,
 ) -> Turn {
-    if may_understate(load, step, observation) {
+    if may_understate(load, step, observation) || may_hide_departure(load, observation) {
         return Turn::AwaitSamples;
     }
     let is_complete = step.purpose != Purpose::Work || load_rules(decision).all(is_measured);
@@ -268,6 +268,15 @@ fn may_understate(load: RemainingLoad, step: RollingStep<'_>, observation: &Obse
 
     let error_factor = (load.remaining + step.droplets.len()) as f64 / load.remaining as f64;
     is_older && load.scaled(error_factor).is_overloaded()
+}
+
+/// Returns true if droplets left during the newest sample, and the step would overload the cluster if
+/// they left only at its end. How many droplets shared the work of such a sample is an estimate.
+fn may_hide_departure(load: RemainingLoad, observation: &Observation) -> bool {
+    let samples = observation.history.iter().filter(|it| it.values.contains_key(&Metric::Cpu));
+    let mut counts = samples.rev().map(|sample| sample.serving);
+    let (Some(newest), Some(before)) = (counts.next(), counts.next()) else { return false };
+    newest < before && load.scaled(before / newest).is_overloaded()
 }
 
 fn is_scale_up_due(decision: &Decision) -> bool {

@@ -145,6 +145,13 @@ fn a_series_knows_the_load_whatever_the_policy_measures() {
     }
 }
 
+/// `replace` starts when the newest sample is the one in which a release has removed a droplet.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_departure_hides_no_overload_from_a_series() {
+    assert_eq!(try_seed(185), None);
+}
+
 /// The release had left the rest at 89%, where responses are slow.
 #[test]
 #[ignore = "slow: .ci/run runs it"]

@@ -61,6 +61,20 @@ fn full_processors_keep_the_clone_that_was_to_be_replaced() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn just_after_a_departure_a_replacement_only_makes_room_if_the_others_cope() {
+    let tasks = vec![Task::Update, Task::Replace];
+    for seed in [4, 7] {
+        for (cpu_percent, fewest) in [(69.5, 5), (60.0, 4)] {
+            let shift = Shift::new(6, cpu_percent, 6, Task::Replace);
+            let outcome = run(&Shift { seed, tasks: tasks.clone(), ..shift });
+            assert_eq!(outcome.counts().into_iter().min(), Some(fewest), "{outcome}");
+            assert!(outcome.failed_requests() < 1.0, "{outcome}");
+        }
+    }
+}
+
+#[test]
 fn two_replacements_of_one_clone_add_one() {
     let cases = [(0, 0), (1, 0), (40, 0), (100, 0), (0, 20), (3, 20)];
     for (seconds, lag_s) in sample(6, cases) {
