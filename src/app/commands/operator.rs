@@ -377,6 +377,7 @@ pub(super) fn driver_failure(error: DriverError, stopped: Advice, failure_code: 
             BlockReason::Refused(_, refusal) => refusal.into(),
             other => Failure::new(Exit::Failed, &other),
         },
+        DriverError::StillLocked(_) => Failure::new(Exit::Refused, error.describe()),
         DriverError::StepFailed(Outcome::Refused(text)) => Failure::new(Exit::Refused, text),
         DriverError::StepFailed(outcome) => Failure::new(failure_code, outcome.message().clone()),
         DriverError::ErrorsRose(message) => Failure::new(Exit::Failed, message),

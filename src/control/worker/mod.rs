@@ -32,7 +32,7 @@ pub(crate) use controller::evaluation::Decided;
 pub use controller::evaluation::Evaluation;
 pub use controller::presence::Autoscaling;
 pub(crate) use driver::DriverError;
-pub(crate) use driver::busy::LONGEST_WAIT_FOR_AUTOSCALING;
+pub(crate) use driver::busy::LONGEST_WAIT;
 pub(crate) use driver::reboots::Damage;
 pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};

@@ -10,6 +10,9 @@ use crate::simulated_api::scenario;
 
 const SERVICE: &str = "bastion";
 
+const JOBS: [&str; 4] =
+    ["run --rolling -- true", "reboot web001 --yes", "reboot --all --yes", "replace web001 --yes"];
+
 /// Announces autoscaling on [`SERVICE`], and returns the tag of a lock that this machine holds.
 fn lock_from(host: &str, site: &Site) -> String {
     let now = Timestamp::now();
@@ -144,8 +147,7 @@ fn a_command_that_cannot_change_anything_does_not_wait() {
 
 #[test]
 fn the_work_of_a_person_is_not_waited_for() {
-    let lines = ["reboot web001 --yes", "reboot --all --yes", "replace web001 --yes"];
-    for line in sample(3, lines) {
+    for line in sample(4, JOBS) {
         let site = Site::new(2, "");
         lock_from("laptop", &site);
         site.run(line, 3).says("laptop");
@@ -166,7 +168,7 @@ fn a_release_is_not_waited_for() {
     release.interrupt();
 
     lock_from(SERVICE, &site);
-    for line in ["reboot web001 --yes", "reboot --all --yes", "replace web001 --yes"] {
+    for line in JOBS {
         assert!(!site.run(line, 3).text.contains("Waiting"), "{line}");
     }
 }

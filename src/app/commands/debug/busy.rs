@@ -9,14 +9,17 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::commands::operator::driver_failure;
+use crate::app::commands::scaling::scale;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
-use crate::control::worker::{Controller, Driver, Evaluation, LONGEST_WAIT_FOR_AUTOSCALING};
+use crate::control::worker::{Controller, Driver, Evaluation, LONGEST_WAIT};
 use crate::model::cluster::{Advice, Droplet, Observation, format_duration};
+use crate::model::policy::Refusal;
 
-/// Returns the cluster once autoscaling has finished. A command that will change nothing does not
-/// wait, and gets the cluster as autoscaling is expected to leave it.
+/// Returns the cluster once autoscaling has finished, and refuses if anybody else has the lock. A
+/// command that will change nothing does not wait, and gets the cluster as autoscaling is expected to
+/// leave it.
 pub async fn wait_for_autoscaling(
     evaluation: Evaluation,
     is_confirmed: bool,
@@ -26,11 +29,11 @@ pub async fn wait_for_autoscaling(
 ) -> Result<Evaluation, Failure> {
     let situation = evaluation.situation(session.spec());
     if !situation.is_autoscaling_busy() {
-        return Ok(evaluation);
+        return require_unlocked(evaluation);
     }
 
     if session.dry_run {
-        let longest = format_duration(LONGEST_WAIT_FOR_AUTOSCALING);
+        let longest = format_duration(LONGEST_WAIT);
         console.note(&format!(
             "Autoscaling is busy. The command would wait for at most {longest}, and plan again"
         ));
@@ -46,7 +49,15 @@ pub async fn wait_for_autoscaling(
     let say = |text: &Advice| console.status(&safe(&flags.complete(text), console.style));
     let mut driver = Driver::new(controller, &say, Arc::new(|_| {}), stop);
     let end = Box::pin(driver.evaluate_after_autoscaling()).await;
-    end.map_err(|error| driver_failure(error, "interrupted".into(), Exit::Failed))
+    require_unlocked(end.map_err(|error| driver_failure(error, "interrupted".into(), Exit::Failed))?)
+}
+
+fn require_unlocked(evaluation: Evaluation) -> Result<Evaluation, Failure> {
+    let observation = &evaluation.observation;
+    match observation.lock() {
+        Some(lock) => Err(scale::refuse(Refusal::of_lock(lock, observation.at), &evaluation)),
+        None => Ok(evaluation),
+    }
 }
 
 /// Refuses if a droplet that was chosen before the wait is gone.

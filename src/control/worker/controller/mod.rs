@@ -62,6 +62,8 @@ pub struct Controller {
     pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
     /// A driver's messages that still matter after it has ended.
     pub(super) remarks: Vec<Advice>,
+    /// How long drivers have waited for others since their last operation.
+    pub(super) time_waited: Duration,
     pub(super) nonces: Nonces,
     /// The name of this machine.
     pub(crate) host: Arc<str>,
@@ -111,6 +113,7 @@ impl Controller {
             drains: Drains::default(),
             live: None,
             remarks: Vec::new(),
+            time_waited: Duration::ZERO,
             observed: watch::Sender::new(None),
             next_tag_search: None,
             errored_at: None,

@@ -1,5 +1,10 @@
-//! Waits until autoscaling has finished its work. The wait writes no tag, so a scale-up that is due
-//! goes first.
+//! How `reboot`, `run --rolling` and `replace` wait for the operations of others.
+//!
+//! - Before they plan, they only wait for autoscaling, because other work may change what they should
+//!   do. That wait writes no tag, so a scale-up that is due goes first.
+//! - A series that has started waits for any lock, so that a person's short command does not leave a
+//!   cluster half patched.
+//! - All waits before one step share [`LONGEST_WAIT`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +13,11 @@ use tokio::time::Instant;
 
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Situation};
-use crate::control::scaling::Outcome;
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::model::cluster::{advise, format_duration};
+use crate::model::cluster::{advise, format_time_left};
 use crate::model::policy::Refusal;
 
-pub(crate) const LONGEST_WAIT_FOR_AUTOSCALING: Duration = Duration::from_secs(30 * 60);
+pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(30 * 60);
 
 /// How far autoscaling has to get.
 #[derive(Clone, Copy)]
@@ -34,14 +38,16 @@ impl Until {
 
 impl Driver<'_> {
     /// Returns the cluster at a moment when autoscaling is not busy.
-    pub(crate) async fn evaluate_after_autoscaling(&mut self) -> Result<Evaluation, DriverError> {
-        let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
+    pub async fn evaluate_after_autoscaling(&mut self) -> Result<Evaluation, DriverError> {
+        let started_at = Instant::now();
+        let deadline = started_at + self.wait_left();
         loop {
             self.wait_for_autoscaling(deadline, Until::Finished).await?;
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
                 Ok(evaluation) => {
                     let situation = evaluation.situation(&self.controller.spec);
                     if !situation.is_locked_by_autoscaling() {
+                        self.controller.time_waited += started_at.elapsed();
                         return Ok(evaluation);
                     }
                     self.sleep(self.controller.spec.timing.step_poll).await?;
@@ -63,7 +69,7 @@ impl Driver<'_> {
             return self.follow(goal).await;
         }
 
-        let deadline = Instant::now() + LONGEST_WAIT_FOR_AUTOSCALING;
+        let deadline = Instant::now() + self.wait_left();
         loop {
             self.is_current = false;
             self.wait_for_autoscaling(deadline, Until::Unlocked).await?;
@@ -80,6 +86,30 @@ impl Driver<'_> {
         }
     }
 
+    /// Waits until the lock is free. Polls often, because autoscaling may soon take it again.
+    pub(super) async fn wait_for_lock(&mut self) -> Result<(), DriverError> {
+        while let Some(observation) = self.observation.clone()
+            && let Some(lock) = observation.lock()
+        {
+            let refusal = Refusal::of_lock(lock, observation.at);
+            if self.is_series && self.wait_left().is_zero() {
+                return Err(DriverError::StillLocked(refusal));
+            }
+            self.report_once("lock", advise!("Waiting: {}", refusal));
+
+            let started_at = Instant::now();
+            let interval = observation.refresh_interval(self.controller.spec.timing.step_poll * 2);
+            self.sleep(interval).await?;
+            self.read_droplets().await?;
+            self.controller.time_waited += started_at.elapsed();
+        }
+        Ok(())
+    }
+
+    fn wait_left(&self) -> Duration {
+        LONGEST_WAIT.saturating_sub(self.controller.time_waited)
+    }
+
     /// Waits for autoscaling. At the deadline, only a lock is a reason to refuse.
     async fn wait_for_autoscaling(
         &mut self,
@@ -87,7 +117,6 @@ impl Driver<'_> {
         until: Until,
     ) -> Result<(), DriverError> {
         let spec = Arc::clone(&self.controller.spec);
-        let longest = format_duration(LONGEST_WAIT_FOR_AUTOSCALING);
         let mut was_busy = false;
         loop {
             let Some(observation) = self.read_droplets().await? else { continue };
@@ -108,14 +137,13 @@ impl Driver<'_> {
             let lock = observation.lock();
             if Instant::now() >= deadline {
                 let Some(lock) = lock else { return Ok(()) };
-                let refusal = Refusal::of_lock(lock, observation.at);
-                let text = advise!("autoscaling has not finished within {longest}: {}", refusal);
-                return Err(DriverError::StepFailed(Outcome::Refused(text.into())));
+                return Err(DriverError::StillLocked(Refusal::of_lock(lock, observation.at)));
             }
 
             let holder = lock.and_then(|lock| lock.host.as_ref());
             if let Some(host) = holder.or(observation.scaled_by().map(|scaler| &scaler.host)) {
-                let text = format!("Waiting for autoscaling on {host}, for at most {longest}");
+                let left = format_time_left(deadline - Instant::now());
+                let text = format!("Waiting for autoscaling on {host}, for at most {left}");
                 self.report_once("autoscaling", text);
             }
             was_busy = true;

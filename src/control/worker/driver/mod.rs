@@ -40,7 +40,7 @@ use crate::control::scaling::{
 };
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{
-    Advice, Droplet, Message, Observation, SeriesPosition, StuckDrain, ToAdvice, advise,
+    Advice, Droplet, Message, Observation, SeriesPosition, StuckDrain, ToAdvice,
 };
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
@@ -68,6 +68,8 @@ pub enum DriverError {
     /// There was no progress for too long, for this reason.
     GaveUp(Advice),
     Unauthorized(CloudError),
+    /// This lock is in the way, and the time to wait for others is used up.
+    StillLocked(Refusal),
     /// A step of a series was refused, or has failed.
     StepFailed(Outcome),
     /// Server errors have risen after a step, so the next one could break another droplet.
@@ -117,6 +119,8 @@ pub struct Driver<'a> {
     /// The end of the last step of a series, before which samples may lack a droplet.
     last_step_at: Option<Timestamp>,
     has_warned_of_load: bool,
+    /// Whether a series has started, which limits the wait for a lock.
+    is_series: bool,
     /// The step that a series is at.
     position: Option<SeriesPosition>,
 }
@@ -167,6 +171,7 @@ impl<'a> Driver<'a> {
             known_verdict: None,
             last_step_at: None,
             has_warned_of_load: false,
+            is_series: false,
             position: None,
         }
     }
@@ -393,6 +398,9 @@ impl<'a> Driver<'a> {
         if end.server_errors.is_some() {
             self.server_errors.clone_from(&end.server_errors);
         }
+        if !end.was_locked_out() {
+            self.controller.time_waited = Duration::ZERO;
+        }
         self.attempts.operations.push(end.state.clone());
         self.last_end = Some(end);
     }
@@ -562,6 +570,8 @@ impl<'a> Driver<'a> {
                 Ok(())
             }
             Delay::Jobs(_) => {
+                // Jobs can take hours, in which the brief locks of others must not add up.
+                self.controller.time_waited = Duration::ZERO;
                 let is_any_idle = self.wait_for_drains(timing.poll).await?;
                 // If another machine has reported a clone as idle, lists need a moment to show it.
                 let pause = if is_any_idle { timing.step_poll } else { timing.poll / 3 };
@@ -576,21 +586,6 @@ impl<'a> Driver<'a> {
             | Delay::Release(_)
             | Delay::Load(_) => self.sleep(observation.refresh_interval(timing.poll)).await,
         }
-    }
-
-    /// Waits until the lock is free. Polls often, because autoscaling may soon take it again.
-    async fn wait_for_lock(&mut self) -> Result<(), DriverError> {
-        while let Some(observation) = self.observation.clone()
-            && let Some(lock) = observation.lock()
-        {
-            let refusal = Refusal::of_lock(lock, observation.at);
-            self.report_once("lock", advise!("Waiting: {}", refusal));
-
-            let interval = observation.refresh_interval(self.controller.spec.timing.step_poll * 2);
-            self.sleep(interval).await?;
-            self.read_droplets().await?;
-        }
-        Ok(())
     }
 
     async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, DriverError> {

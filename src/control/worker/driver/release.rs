@@ -40,6 +40,7 @@ impl From<DriverError> for ReleaseError {
                 other => Self::Blocked(other.to_advice()),
             },
             DriverError::GaveUp(why) => Self::Blocked(why),
+            DriverError::StillLocked(_) => Self::Blocked(error.describe()),
             DriverError::StepFailed(outcome) => Self::Blocked(outcome.text()),
             DriverError::ErrorsRose(message) => Self::Blocked(message.to_advice()),
             DriverError::Unauthorized(error) => Self::Unauthorized(error),

@@ -59,8 +59,9 @@ pub(crate) struct RenewedTag {
 }
 
 impl Driver<'_> {
-    /// Returns a reservation that is not written yet.
+    /// Starts a series, and returns its reservation, which is not written yet.
     pub(crate) async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
+        self.is_series = true;
         let observation = loop {
             if let Some(observation) = self.read_droplets().await? {
                 break observation;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::busy::LONGEST_WAIT;
 use super::rivals::Precedence;
 use super::rolling::require_done;
 use super::{Driver, DriverError};
@@ -17,7 +18,7 @@ use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
     Advice, DETACHED_TAG, Droplet, DropletId, Member, Message, Observation, PROTECT_TAG, Role,
-    ToAdvice, advise,
+    ToAdvice, advise, format_duration,
 };
 use crate::model::policy::Policy;
 use crate::util::advice::{self, ShellCommand, dropscale};
@@ -507,6 +508,9 @@ impl DriverError {
             Self::Blocked(reason) => reason.to_advice(),
             Self::GaveUp(why) => advise!("giving up: {}", why),
             Self::Unauthorized(error) => error.explain().into(),
+            Self::StillLocked(lock) => {
+                advise!("gave up after waiting for {}: {}", format_duration(LONGEST_WAIT), lock)
+            }
             Self::StepFailed(outcome) => outcome.text(),
             Self::ErrorsRose(message) => message.to_advice(),
             Self::Stopped | Self::Interrupted | Self::Abandoned => "interrupted".into(),

@@ -26,6 +26,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
 use crate::control::scaling::ServerErrors;
+use crate::control::worker::Controller;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::model::cluster::{Droplet, Observation, ToAdvice, short_list};
 use crate::model::policy::Refusal;
@@ -124,7 +125,7 @@ pub async fn run(
         let mut command =
             RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
         Box::pin(command.check(args.yes, &evaluation, &mut controller)).await?;
-        rolling = Some(command);
+        rolling = Some((command, controller));
     }
 
     if is_dry_run {
@@ -137,13 +138,17 @@ pub async fn run(
     }
 
     let ssh = &subject.config().ssh;
-    let (results, failure) = match &mut rolling {
-        Some(rolling) => roll(rolling, &droplets, args.timeout, ssh, console).await?,
-        None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
+    let mut errors = None;
+    let (results, failure) = if let Some((mut command, controller)) = rolling {
+        check_logins(&droplets, args.timeout, ssh, console).await?;
+        let end = Box::pin(roll(&mut command, controller, &droplets)).await?;
+        errors = Some(command.server_errors);
+        end
+    } else {
+        (run_on_all(ssh, &droplets, &remote, console).await?, None)
     };
     let has_stopped = failure.is_some();
-    let errors = rolling.as_ref().map(|rolling| &rolling.server_errors);
-    let exit = report(&droplets, &results, failure, errors, session, console)?;
+    let exit = report(&droplets, &results, failure, errors.as_ref(), session, console)?;
 
     // Any command may have changed a droplet, but these two flags make that likely.
     let may_have_changed_files = args.rolling || args.stdin;
@@ -268,13 +273,10 @@ fn report(
 /// Returns the results of a rolling command, and why it has stopped early.
 async fn roll<'a>(
     rolling: &mut RollingCommand<'_>,
+    controller: Controller,
     droplets: &[&'a Droplet],
-    limit: Duration,
-    ssh: &Ssh,
-    console: Console,
 ) -> Result<(Vec<DropletResult<'a>>, Option<Failure>), Failure> {
-    check_logins(droplets, limit, ssh, console).await?;
-    let end = Box::pin(rolling.run()).await;
+    let end = Box::pin(rolling.run(controller)).await;
 
     let mut results = Vec::new();
     for droplet in droplets {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::FutureExt;
 
@@ -113,14 +114,14 @@ impl<'a> RollingCommand<'a> {
             && let Some(offer) =
                 Offer::find(&batches, yes, evaluation, controller, session, console).await
         {
-            self.check_plans(offer.cluster_after(&evaluation.observation, session))?;
+            self.check_plans(&offer.cluster_after(&evaluation.observation, session))?;
             let task = format!("run the command on {}", plural(count, "droplet"));
             offer.confirm(&format!("{time}\n"), &task, console)?;
             self.offer = Some(offer);
             return Ok(());
         }
 
-        self.check_plans((*evaluation.observation).clone())?;
+        self.check_plans(&evaluation.observation)?;
         if is_series && let Some(overload) = find_overload(&batches, evaluation, session) {
             if !session.dry_run {
                 return Err(Failure::new(Exit::Failed, &overload));
@@ -142,18 +143,16 @@ impl<'a> RollingCommand<'a> {
     }
 
     /// Refuses if any batch could not leave the load balancer.
-    fn check_plans(&self, mut observation: Observation) -> Result<(), Failure> {
-        // Each batch waits for other operations, and lets interrupted ones be finished first. So
-        // neither an unfinished operation nor a lock is a reason to refuse.
+    fn check_plans(&self, observation: &Observation) -> Result<(), Failure> {
+        // Each batch lets interrupted operations be finished first, so they are no reason to refuse.
         if observation.unfinished().chain(observation.on_their_way()).next().is_some() {
             return Ok(());
         }
-        observation.locks.clear();
 
-        let policy = self.session.policy().in_force(&observation);
+        let policy = self.session.policy().in_force(observation);
         for batch in &self.batches {
             let change = Change::Roll(batch.clone());
-            match change.plan(&observation, self.session.spec(), &policy, CONFIRMED) {
+            match change.plan(observation, self.session.spec(), &policy, CONFIRMED) {
                 Ok(_) => {}
                 Err(refusal @ Refusal::NoneToSpare { .. }) if batch.droplets.len() > 1 => {
                     return Err(Failure::new(
@@ -169,9 +168,10 @@ impl<'a> RollingCommand<'a> {
 
     /// Runs the batches until one fails. Droplets that are then outside the load balancer without a
     /// reason are put back.
-    pub async fn run(&mut self) -> Result<(), Failure> {
-        let mut operator =
-            Operator::new(self.session.scaling_controller(), self.session, self.console)?;
+    pub async fn run(&mut self, mut controller: Controller) -> Result<(), Failure> {
+        // Only the warnings of the plan have needed further metrics.
+        controller.show(&[], Duration::ZERO);
+        let mut operator = Operator::new(controller, self.session, self.console)?;
         let roll = async |driver: &mut Driver<'_>| {
             // The output of the command follows, so the step of an addition ends here.
             self.console.close_board(StepEnd::Done);
