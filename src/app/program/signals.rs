@@ -1,10 +1,11 @@
 //! Ctrl-C, SIGTERM, and the SIGHUP of a lost connection. They end the program immediately, unless a
 //! command listens to them. Commands only listen while they may change something.
 
-use std::process::{Command, Stdio};
+use std::process::{self, Command, Stdio};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{io, thread};
 
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -30,6 +31,12 @@ const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+/// Whether a command has listened to signals, has stopped that, and has not started again.
+static HAS_STOPPED_LISTENING: AtomicBool = AtomicBool::new(false);
+
+/// The exit code that a shell shows for a program that Ctrl-C has ended.
+const ENDED_BY_CTRL_C: i32 = 130;
 
 /// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that needs
 /// `unsafe` or Linux's `/proc`, so a child shell, which inherits it, sends itself the signal.
@@ -74,13 +81,28 @@ pub struct Signals {
 
 impl Signals {
     pub fn listen() -> Result<Self, Failure> {
-        let failed =
-            |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
-        let listen = |kind| signal(kind).map_err(failed);
+        let listen = |kind| signal(kind).map_err(|error| cannot_listen(&error));
         let interrupt = listen(SignalKind::interrupt())?;
         let terminate = listen(SignalKind::terminate())?;
         let hangup = if *IS_HANGUP_IGNORED { None } else { Some(listen(SignalKind::hangup())?) };
+        HAS_STOPPED_LISTENING.store(false, Ordering::Relaxed);
         Ok(Self { interrupt, terminate, hangup, was_received: false })
+    }
+
+    /// Lets signals end the program again, until the next [`Self::listen`]. Tokio never removes its
+    /// handlers, and a question blocks this thread, so that takes another thread.
+    pub fn stop_listening(mut self) -> Result<(), Failure> {
+        HAS_STOPPED_LISTENING.store(true, Ordering::Relaxed);
+        let exit_on_signal = async move {
+            self.receive().await;
+            if HAS_STOPPED_LISTENING.load(Ordering::Relaxed) {
+                process::exit(ENDED_BY_CTRL_C);
+            }
+            Ok(())
+        };
+        let thread = thread::Builder::new().name("signals".to_owned());
+        thread.spawn(|| block_on(exit_on_signal)).map_err(|error| cannot_listen(&error))?;
+        Ok(())
     }
 
     pub async fn receive(&mut self) {
@@ -116,4 +138,8 @@ impl Signals {
             () = two_signals => Err(Failure::new(Exit::Failed, abandoned())),
         }
     }
+}
+
+fn cannot_listen(error: &io::Error) -> Failure {
+    Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"))
 }

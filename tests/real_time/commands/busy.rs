@@ -3,10 +3,12 @@
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{Lock, Nonce, Presence};
 use jiff::Timestamp;
+use rustix::process::Signal;
 
 use crate::release::site::{Running, Site};
 use crate::sample::sample;
 use crate::simulated_api::scenario;
+use crate::tui::terminal::pty::Pty;
 
 const SERVICE: &str = "bastion";
 
@@ -121,9 +123,27 @@ fn a_series_only_reboots_the_droplets_from_before_the_wait() {
 
 #[test]
 fn ctrl_c_ends_the_wait_and_leaves_nothing() {
+    for line in sample(2, JOBS) {
+        let site = Site::new(2, "");
+        let (command, _) = start_waiting(line, &site);
+        let ended = command.interrupt();
+        assert_eq!(ended.code, Some(1), "{line}");
+        assert_eq!(ended.document["error"], "interrupted, so nothing was changed", "{line}");
+        assert!(site.api.is_unchanged());
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn ctrl_c_still_ends_the_question_after_the_wait() {
     let site = Site::new(2, "");
-    let (command, _) = start_waiting("reboot --all --yes", &site);
-    assert_ne!(command.interrupt().code, Some(0));
+    let lock = lock_from(SERVICE, &site);
+    let mut terminal = Pty::run(&mut site.command("reboot web001"), (120, 40));
+    terminal.expect("Waiting for autoscaling");
+    unlock(&lock, &site);
+    terminal.expect("[y/N]");
+    terminal.signal(Signal::INT);
+    assert_eq!(terminal.wait_for_end(), 130);
     assert!(site.api.is_unchanged());
 }
 

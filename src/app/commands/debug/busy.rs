@@ -13,9 +13,12 @@ use crate::app::commands::scaling::scale;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
-use crate::control::worker::{Controller, Driver, Evaluation, LONGEST_WAIT};
+use crate::app::program::signals::Signals;
+use crate::control::worker::{Controller, Driver, DriverError, Evaluation, LONGEST_WAIT};
 use crate::model::cluster::{Advice, Droplet, Observation, format_duration};
 use crate::model::policy::Refusal;
+
+const INTERRUPTED: &str = "interrupted, so nothing was changed";
 
 /// Returns the cluster once autoscaling has finished, and refuses if anybody else has the lock. A
 /// command that will change nothing does not wait, and gets the cluster as autoscaling is expected to
@@ -43,13 +46,20 @@ pub async fn wait_for_autoscaling(
         return Ok(Evaluation { observation, ..evaluation });
     }
 
-    // Nothing listens to signals yet, so Ctrl-C ends the wait, and any question after it, at once.
-    let stop = CancellationToken::new();
     let flags = &session.command_flags;
     let say = |text: &Advice| console.status(&safe(&flags.complete(text), console.style));
-    let mut driver = Driver::new(controller, &say, Arc::new(|_| {}), stop);
-    let end = Box::pin(driver.evaluate_after_autoscaling()).await;
-    require_unlocked(end.map_err(|error| driver_failure(error, "interrupted".into(), Exit::Failed))?)
+    let mut driver = Driver::new(controller, &say, Arc::new(|_| {}), CancellationToken::new());
+    let mut signals = Signals::listen()?;
+    let end = tokio::select! {
+        biased;
+        () = signals.receive() => Err(DriverError::Stopped),
+        end = Box::pin(driver.evaluate_after_autoscaling()) => end,
+    };
+    let evaluation =
+        end.map_err(|error| driver_failure(error, INTERRUPTED.into(), Exit::Failed))?;
+    // A question may follow.
+    signals.stop_listening()?;
+    require_unlocked(evaluation)
 }
 
 fn require_unlocked(evaluation: Evaluation) -> Result<Evaluation, Failure> {
