@@ -108,8 +108,7 @@ impl Changes {
 
         let mut events = self.compare_droplets(observation, spec);
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
-        // The progress of a creation is no event, and would be new again after every operation.
-        findings.retain(|finding| !matches!(finding.kind, FindingKind::BeingCreated { .. }));
+        findings.retain(|finding| !is_bookkeeping(finding));
         if is_autoscaling && observation.is_arrival_due() {
             // This process is about to finish these clones, so the advice to repair them is needless.
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
@@ -448,6 +447,16 @@ fn ids(members: &[Member]) -> Vec<DropletId> {
 
 fn names(members: &[Member]) -> String {
     short_list(members, |member| member.droplet.name.clone())
+}
+
+/// Returns true for a finding that only says how far operations have got, which have events of their own.
+fn is_bookkeeping(finding: &Finding) -> bool {
+    matches!(
+        finding.kind,
+        FindingKind::BeingCreated { .. }
+            | FindingKind::ScaledRepeatedly { .. }
+            | FindingKind::SeveralLocks { .. }
+    )
 }
 
 fn is_failed_request(finding: &Finding) -> bool {
