@@ -101,7 +101,7 @@ async fn untouched_the_demo_has_one_rise_and_one_fall() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn whenever_the_demo_starts_the_rise_and_the_fall_take_one_step_each() {
-    let change = Regex::new(" 12:[0-9:]+ [▲▼] ([0-9] → [0-9]) droplets: CPU").unwrap();
+    let change = Regex::new(" 12:[0-9:]+ [▲▼] [^│]*?([0-9] → [0-9])[^:]*: CPU").unwrap();
     // The metrics have a step of three seconds.
     for offset_ms in (0..3000).step_by(300) {
         let now = fixtures::now() + Duration::from_millis(offset_ms);
@@ -285,7 +285,10 @@ async fn an_addition_that_steps_aside_reads_as_one_addition() {
     let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 20, "wDy")];
     let text = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
     let (_, after) = text.split_once("Taking web002 out").unwrap();
-    assert!(after.contains("▲ 6 → 7 droplets") && after.contains("Healthy  6 droplets"), "{after}");
+    assert!(
+        after.contains("▲ 6 → 7 by bastion") && after.contains("Healthy  6 droplets"),
+        "{after}"
+    );
     for words in ["Resuming", "Recovery", "Scale-up finished"] {
         assert!(!after.contains(words), "{words}:\n{after}");
     }

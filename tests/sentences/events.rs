@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
-use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord, ToAdvice, WorkRecord};
+use dropscale::cluster::{
+    DropletId, Metric, RecordedReason, ScalingRecord, Task, ToAdvice, WorkRecord,
+};
 use dropscale::model::findings::Level;
 use dropscale::policy::Refusal;
 use dropscale::scaling::{Kind, Outcome};
@@ -57,12 +59,18 @@ pub fn events() -> Vec<Example> {
             droplets: vec![DropletId(2), DropletId(3)],
             names: s("web002, web003"),
         },
+        EventKind::Scaled(ScalingRecord { droplet: Some(s("web006")), ..record.clone() }),
         EventKind::Scaled(record),
-        EventKind::Worked { record: work("1780000060-done"), is_running: false },
-        EventKind::Worked { record: work("1780000060-refused"), is_running: false },
-        EventKind::Worked { record: work("1780000060-failed"), is_running: false },
-        EventKind::Worked { record: work(""), is_running: true },
-        EventKind::Worked { record: work(""), is_running: false },
+        EventKind::Worked { record: work("1780000060-done"), is_running: false, planned: None },
+        EventKind::Worked { record: work("1780000060-refused"), is_running: false, planned: None },
+        EventKind::Worked { record: work("1780000060-failed"), is_running: false, planned: None },
+        EventKind::Worked {
+            record: WorkRecord { task: Task::Add, position: None, ..work("1780000060-failed") },
+            is_running: false,
+            planned: Some((4, 7)),
+        },
+        EventKind::Worked { record: work(""), is_running: true, planned: None },
+        EventKind::Worked { record: work(""), is_running: false, planned: None },
         EventKind::Released {
             ended_at: None,
             level: Level::Info,

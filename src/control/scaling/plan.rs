@@ -115,6 +115,13 @@ impl Plan {
         self.requests.extend(last);
     }
 
+    /// Adds the requests of the work record for a pause or limits, unless nothing changes.
+    pub(super) fn add_setting_record(&mut self) {
+        if !self.requests.is_empty() {
+            self.requests.extend(ApiRequest::add_tag("<result>", "<base>"));
+        }
+    }
+
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
     }

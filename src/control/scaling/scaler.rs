@@ -20,7 +20,7 @@ use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, Origin, Outcome, Steering, backoff};
 use crate::control::observe::Observer;
 use crate::io::cloud::Cloud;
-use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
+use crate::model::cluster::{ClusterSpec, FailureClass, Nonce, Verb};
 use crate::model::policy::Policy;
 
 /// How long an interrupted operation may take to record its result.
@@ -135,10 +135,14 @@ impl Scaler {
 
     fn start(&self, observer: Observer, operation: Operation, report: Reporter) -> Run {
         let nonce = (self.nonces)();
+        let reason = match &self.steering.replaced {
+            Some(name) if !operation.kind().is_recovery() => Verb::REPLACE.ongoing(name),
+            _ => operation.reason().plain(),
+        };
         let state = OperationState {
             nonce: nonce.clone(),
             kind: operation.kind(),
-            reason: operation.reason().plain(),
+            reason,
             started_at: self.cloud.clock().now(),
             clones: vec![CloneProgress::default()],
             outcome: None,
@@ -170,7 +174,8 @@ impl Scaler {
             turn: AsyncMutex::default(),
             lease: OnceLock::new(),
             marker: OnceLock::new(),
-            record_tag: OnceLock::new(),
+            scaling_record: OnceLock::new(),
+            resumed_additions: OnceLock::new(),
             started_work: OnceLock::new(),
             firewall_remark: OnceCell::new(),
             needs_clones: OnceLock::new(),
@@ -204,8 +209,8 @@ impl Scaler {
             if let Some(marker) = run.marker.get() {
                 run.attempt(run.cloud.delete_tag(&marker.tag(&run.spec.clone_prefix))).await;
             }
-            if let Some(record) = run.record_tag.get() {
-                run.attempt(run.cloud.delete_tag(record)).await;
+            if let Some(record) = run.scaling_record.get() {
+                run.attempt(run.cloud.delete_tag(&record.tag(&run.spec.clone_prefix))).await;
             }
         }
 
@@ -217,6 +222,10 @@ impl Scaler {
         } else {
             let recording = timeout(LAST_RECORD_TIMEOUT, run.record_end(record.as_ref()));
             let _ = tokio::join!(Box::pin(recording), Box::pin(unlock(run)));
+        }
+        let is_without_effect = has_changed_nothing && matches!(outcome, Outcome::Refused(_));
+        if !is_without_effect {
+            self.unless_stopped(Box::pin(run.record_failed_additions())).await;
         }
 
         OperationEnd {

@@ -16,6 +16,8 @@ pub struct Steering {
     pub(crate) unlocked: CancellationToken,
     /// The place of the operation in its series.
     pub(crate) position: Option<SeriesPosition>,
+    /// The name of the clone whose replacement the operation is a step of.
+    pub(crate) replaced: Option<String>,
 }
 
 impl Steering {

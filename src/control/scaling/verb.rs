@@ -13,7 +13,7 @@ impl Kind {
         })
     }
 
-    /// Returns what the work record of such an operation says, if it has one.
+    /// Returns what the work record says that such an operation writes at its start, if any.
     pub(crate) fn task(self) -> Option<Task> {
         Some(match self {
             Self::Detach => Task::Detach,
@@ -37,6 +37,11 @@ impl From<Task> for Kind {
             Task::PowerCycle => Self::PowerCycle,
             Task::Command => Self::Roll,
             Task::Recover => Self::Recover,
+            Task::Add => Self::Up,
+            Task::Pause => Self::Pause,
+            Task::Resume => Self::Resume,
+            Task::SetLimits | Task::EndLimits => Self::Limit,
+            Task::ForgetLimit => Self::ForgetLimit,
         }
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::activity::RETURN_TIME;
-use super::tags::table::SCALING_RECORD;
 use super::{
     Health, Lock, Member, Nonce, Observation, ReleaseState, Reservation, Role, SeriesPosition,
     Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration,
@@ -250,11 +249,9 @@ impl Observation {
 
     /// Returns these new clones, and those of the same scale-up that already serve.
     fn with_finished_siblings(&self, clones: &[&Member]) -> Vec<&Member> {
-        let tags = clones.iter().flat_map(|clone| &clone.droplet.tags);
-        let records: BTreeSet<&String> =
-            tags.filter(|tag| tag.starts_with(SCALING_RECORD)).collect();
+        let starts: BTreeSet<Timestamp> = clones.iter().filter_map(|it| it.added_at()).collect();
         let is_of_addition = |member: &&Member| {
-            let is_sibling = member.droplet.tags.iter().any(|tag| records.contains(tag));
+            let is_sibling = member.added_at().is_some_and(|at| starts.contains(&at));
             (is_sibling && member.is_in_rotation())
                 || clones.iter().any(|clone| clone.droplet.id == member.droplet.id)
         };
@@ -343,7 +340,7 @@ impl Observation {
             Task::PowerOn if !member.is_active() => "booting",
             Task::Command if !is_back => "running",
             Task::Attach | Task::Recover if !is_back => "joining",
-            Task::Attach | Task::Recover | Task::PowerOn | Task::Command => "checking",
+            _ => "checking",
         })
     }
 
@@ -367,12 +364,12 @@ impl Observation {
         };
 
         let returned_at = match record.task {
-            Task::Detach => return false,
             Task::Attach | Task::Recover | Task::PowerOn => record.at,
             // No tag has the time of the return, but the first result follows it within a step.
             Task::Reboot | Task::PowerCycle | Task::Command => {
                 record.at.max(failing_since - timing.metrics_step)
             }
+            _ => return false,
         };
         is_explained && elapsed(returned_at, self.at) <= timing.health_known()
     }

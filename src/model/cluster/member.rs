@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Motive, Reading,
-    Role, ScalingRecord, Stage, elapsed,
+    Role, ScalingRecord, Stage, Tag, TagValue, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half
@@ -106,6 +106,14 @@ impl Member {
     /// Returns the record of the scaling that has created it, while that is kept.
     pub(crate) fn scaling_record(&self, spec: &ClusterSpec) -> Option<ScalingRecord> {
         self.droplet.tags.iter().find_map(|tag| ScalingRecord::parse(&spec.clone_prefix, tag))
+    }
+
+    /// Returns the start of the scale-up that has created this clone.
+    pub(crate) fn added_at(&self) -> Option<Timestamp> {
+        self.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::ScalingRecord(record) => Some(record.started_at()),
+            _ => None,
+        })
     }
 
     /// Returns true if it was only added to try the health check, and does not pass it. No other

@@ -105,7 +105,7 @@ pub use tags::operation::{Nonce, OperationTag};
 pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;
 pub(crate) use tags::reservation::Reservation;
-pub use tags::scalings::{RecordedReason, ScalingRecord};
+pub use tags::scalings::{LargerChange, RecordedReason, ScalingRecord};
 pub(crate) use tags::single_run::SingleRun;
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
 pub(crate) use tags::table::{

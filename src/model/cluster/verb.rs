@@ -28,6 +28,11 @@ impl Verb {
         Self { particle: " on", ..Self::new("power", "powering", "powered") };
     pub const REBOOT: Self = Self::new("reboot", "rebooting", "rebooted");
     pub const POWER_CYCLE: Self = Self::new("power-cycle", "power-cycling", "power-cycled");
+    pub const PAUSE: Self = Self::new("pause", "pausing", "paused");
+    pub const RESUME: Self = Self::new("resume", "resuming", "resumed");
+    pub const SET: Self = Self::new("set", "setting", "set");
+    pub const END: Self = Self::new("end", "ending", "ended");
+    pub const FORGET: Self = Self::new("forget", "forgetting", "forgotten");
 
     const fn new(base: &'static str, ongoing: &'static str, past: &'static str) -> Self {
         Self { base, ongoing, past, particle: "" }

@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use crossterm::event::KeyCode;
 use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{DropletId, Nonce};
+use dropscale::cluster::{DropletId, Nonce, Pause, TemporaryLimits};
 use dropscale::control::journal::{Author, JournalWriter};
 use dropscale::control::recording::{Playback, RecordedPeriod, Recorder, record_state};
 use dropscale::scaling::{Change, Operation, Phase, RollingTask, Selection};
 use dropscale::simulator::{ApiError, ApiFault};
 use dropscale::tui::{Options, RecordedPast, fixtures};
-use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use dropscale::worker::{
+    AppState, ClusterSetup, Command, ConfirmedReplacement, Handle, Setup, start,
+};
 use futures::FutureExt;
 use jiff::Timestamp;
 use regex::Regex;
@@ -108,9 +110,12 @@ impl Machines {
         [self.history(self.folder.path()).await, self.history(elsewhere.path()).await]
     }
 
+    async fn history_table(&self, folder: &Path) -> String {
+        CommandOutputs::history(&self.bench.cloud(2), &setup_of(&self.bench), folder).await.unwrap()
+    }
+
     async fn history(&self, folder: &Path) -> Vec<[String; 4]> {
-        let setup = setup_of(&self.bench);
-        let table = CommandOutputs::history(&self.bench.cloud(2), &setup, folder).await.unwrap();
+        let table = self.history_table(folder).await;
         let start = Timestamp::from_second(EPOCH).unwrap().strftime("%F %TZ").to_string();
         let gap = Regex::new("  +").unwrap();
         let rows = table.lines().skip(1).map(|line| gap.split(line.trim()).collect::<Vec<_>>());
@@ -181,7 +186,7 @@ async fn an_interface_that_opens_during_an_addition_lists_no_loss() {
         let rows = rows(&machines.screen(&late));
         assert_eq!(
             texts(&rows),
-            ["▲ 4 → 7 droplets: requested by hand (ci-7)"],
+            ["▲ ci-7 adds web004 and 2 more (4 → 7): requested by hand"],
             "after {seconds}s"
         );
     }
@@ -195,7 +200,7 @@ async fn clones_that_are_confirmed_late_are_one_row() {
     let rows = machines.common_rows().await;
     assert_eq!(
         texts(&rows),
-        ["▲ 0 → 4 droplets serving", "▲ 4 → 7 droplets: requested by hand (ci-7)"]
+        ["▲ 0 → 4 droplets serving", "▲ ci-7 adds web004 and 2 more (4 → 7): requested by hand"]
     );
 
     let mut screen = machines.screen(&machines.actor);
@@ -216,8 +221,127 @@ async fn a_removal_is_one_row() {
     machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
     assert_eq!(
         texts(&machines.common_rows().await),
-        ["▼ 3 → 2 droplets: requested by hand (ci-7)"]
+        ["▼ ci-7 removes web002 (3 → 2): requested by hand"]
     );
+    for rows in machines.histories().await {
+        assert!(
+            matches!(&rows[..], [[what, name, ..]] if what == "down" && name == "web002"),
+            "{rows:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn both_steps_of_a_replacement_name_the_clone_that_it_replaces() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let confirmed = ConfirmedReplacement::of(machines.id("web001"));
+    machines.actor.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+    sleep(MINUTE * 10).await;
+
+    let expected = [
+        "▲ ci-7 adds web003 (3 → 4): replacing web001",
+        "▼ ci-7 removes web001 (4 → 3): replacing web001",
+    ];
+    assert_eq!(texts(&machines.common_rows().await), expected);
+    machines.histories().await;
+    let elsewhere = tempfile::tempdir().unwrap();
+    for folder in [machines.folder.path(), elsewhere.path()] {
+        let table = machines.history_table(folder).await;
+        assert_eq!(table.matches("replacing web001").count(), 2, "{table}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn an_addition_whose_clone_is_deleted_again_has_failed_on_every_machine() {
+    // The second time, the addition is interrupted, so that a recovery gives the clone up.
+    for is_interrupted in [false, true] {
+        let machines = Machines::start(cluster(2, "")).await;
+        if is_interrupted {
+            let (report, started) = watch_for(Phase::Boot);
+            let controller = machines.bench.controller().with_host("ci-7".into());
+            controller.run(Operation::requested(Change::Up(1)), report, started).await;
+        } else {
+            machines.run(Change::Up(1), SECOND * 10).await;
+        }
+        machines.bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
+        if is_interrupted {
+            sleep(MINUTE).await;
+            machines.run(Change::Recover, Duration::ZERO).await;
+        }
+        sleep(MINUTE * 12).await;
+
+        let late = worker(&machines.bench, false);
+        sleep(MINUTE).await;
+        for handle in [&machines.actor, &machines.watcher, &late] {
+            let screen = machines.screen(handle);
+            let rows = rows(&screen);
+            let mut texts = texts(&rows);
+            texts.retain(|text| text.contains("ci-7"));
+            let is_one_failure =
+                matches!(texts[..], [only] if only.starts_with("✗ ci-7 failed to add web003"));
+            assert!(is_one_failure, "{}", screen.text());
+        }
+        for rows in machines.histories().await {
+            let additions: Vec<_> = rows.iter().filter(|row| row[0] == "up").collect();
+            let is_one_failure = matches!(
+                additions[..],
+                [[_, name, result, _]] if name == "web003" && result.starts_with("failed")
+            );
+            assert!(is_one_failure, "{rows:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_addition_that_a_recovery_finishes_has_not_failed() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let (report, started) = watch_for(Phase::Boot);
+    let controller = machines.bench.controller().with_host("ci-8".into());
+    controller.run(Operation::requested(Change::Up(1)), report, started).await;
+    sleep(MINUTE).await;
+    machines.run(Change::Recover, MINUTE * 3).await;
+
+    let rows = machines.common_rows().await;
+    assert_eq!(texts(&rows), ["▲ ci-8 adds web003 (3 → 4): requested by hand"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let at = Timestamp::from_second(EPOCH).unwrap();
+    let until = at + MINUTE * 60;
+    let changes = [
+        Change::Pause(Some(Pause { until })),
+        Change::Pause(None),
+        Change::Limit(Some(TemporaryLimits { at, until, min: 2, max: 4 })),
+        Change::Limit(None),
+    ];
+    for change in changes {
+        machines.run(change, MINUTE / 2).await;
+    }
+
+    let expected = [
+        "✓ ci-7 has paused autoscaling",
+        "✓ ci-7 has resumed autoscaling",
+        "✓ ci-7 has set temporary limits",
+        "✓ ci-7 has ended the temporary limits",
+    ];
+    assert_eq!(texts(&machines.common_rows().await), expected);
+    for rows in machines.histories().await {
+        let kinds: Vec<_> = rows.iter().map(|row| &row[0]).collect();
+        assert_eq!(kinds, ["pause", "resume", "limits", "limits"], "{rows:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_pause_that_does_not_exist_leaves_no_record() {
+    let machines = Machines::start(cluster(2, "")).await;
+    for change in [Change::Pause(None), Change::Limit(None)] {
+        machines.run(change, MINUTE / 2).await;
+    }
+    assert_eq!(rows(&machines.screen(&machines.watcher)), []);
 }
 
 #[tokio::test(start_paused = true)]

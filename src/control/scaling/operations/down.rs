@@ -289,8 +289,8 @@ impl Run {
         self.check_reservation(&observation)?;
         self.write_cooldown_tag().await?;
         // If this fails, only `history` is incomplete.
-        let record = self.record_tag(&observation, planned.count_after);
-        self.attempt(self.cloud.create_tag(record)).await;
+        let record = self.scaling_tag(&observation, &planned);
+        self.attempt(self.cloud.create_tag(&record)).await;
 
         let planned = self.commit_to(planned, &observation)?;
         let clones = planned.existing();

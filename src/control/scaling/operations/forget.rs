@@ -5,7 +5,7 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError, Resul
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, Cloud};
-use crate::model::cluster::LimitReset;
+use crate::model::cluster::{LimitReset, Task};
 use crate::model::policy::Refusal;
 
 const FORGOTTEN: ResultText = ResultText::new(["is forgotten"; 2]);
@@ -45,6 +45,7 @@ impl Run {
             let tag = limit.tag(prefix);
             work.change(|| self.cloud.delete_tag(&tag)).await?;
         }
+        self.record_setting(Task::ForgetLimit, &observation).await;
 
         Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
     }

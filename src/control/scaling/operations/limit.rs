@@ -6,7 +6,7 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError, Resul
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, Cloud};
-use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits};
+use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, Task, TemporaryLimits};
 use crate::model::policy::{Limits, Refusal};
 use crate::util::amount::plural;
 
@@ -118,6 +118,12 @@ impl Run {
         }
         for tag in &old_tags {
             work.change(|| self.cloud.delete_tag(tag)).await?;
+        }
+
+        if limits.is_some() {
+            self.record_setting(Task::SetLimits, &observation).await;
+        } else if !old_tags.is_empty() {
+            self.record_setting(Task::EndLimits, &observation).await;
         }
 
         Ok(vec![work.end(Ok(self.describe_limits(limits, &observation)))])

@@ -177,6 +177,8 @@ impl Change {
         let mut plan = self.plan_work(&PlanContext { observation, spec, policy, options })?;
         if self.kind().task().is_some() {
             plan.add_work_record();
+        } else if self.kind().needs_no_lock() {
+            plan.add_setting_record();
         }
         Ok(plan)
     }

@@ -12,7 +12,7 @@ use super::up::Batch;
 use crate::control::scaling::Resize;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{Run, lock};
-use crate::model::cluster::{DropletId, Motive, Observation, TemporaryLimits};
+use crate::model::cluster::{DropletId, Observation, TemporaryLimits};
 
 /// How often the operation's own progress is checked. That takes no request.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -85,7 +85,7 @@ impl Run {
         }
 
         let plan = self.plan_resize(resize, &observation)?;
-        let record_tag = self.new_record_tag(&observation, plan.count_after, Motive::Manual);
+        let record_tag = self.scaling_tag(&observation, &plan);
         let first_index = lock(&self.state).clones.len();
         let additions = self.additions(&plan, &observation, first_index, &record_tag)?;
         if self.preemption.has_begun() || !self.steering.resize.take(resize) {

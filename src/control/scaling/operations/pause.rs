@@ -5,7 +5,7 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, Cloud};
-use crate::model::cluster::{Observation, Pause};
+use crate::model::cluster::{Observation, Pause, Task};
 use crate::model::policy::{Refusal, Warnings};
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
@@ -82,8 +82,15 @@ impl Run {
             let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
             work.tag(&pause.tag(prefix), base).await?;
         }
-        for old in replaced_pause_tags(pause, &observation, prefix) {
-            work.change(|| self.cloud.delete_tag(&old)).await?;
+        let old_tags = replaced_pause_tags(pause, &observation, prefix);
+        for tag in &old_tags {
+            work.change(|| self.cloud.delete_tag(tag)).await?;
+        }
+
+        if pause.is_some() {
+            self.record_setting(Task::Pause, &observation).await;
+        } else if !old_tags.is_empty() {
+            self.record_setting(Task::Resume, &observation).await;
         }
 
         let text = match pause {

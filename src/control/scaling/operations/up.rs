@@ -336,8 +336,8 @@ impl Run {
         }
 
         let plan = self.commit_to(planned, &observation)?;
-        let record_tag = self.record_tag(&observation, plan.count_after);
-        let additions = self.additions(&plan, &observation, 0, record_tag)?;
+        let record_tag = self.scaling_tag(&observation, &plan);
+        let additions = self.additions(&plan, &observation, 0, &record_tag)?;
         let work = self.work_on(plan.new_names().iter().map(|name| (None, name.clone())));
         Ok(self.add_batches(Batch { work, additions, observation, limit: plan.limit }).await)
     }

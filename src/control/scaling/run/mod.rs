@@ -41,7 +41,7 @@ use crate::control::observe::{Observer, UnwrittenTags};
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Message, Motive, Nonce,
+    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Message, Nonce,
     Observation, OperationTag, Reservation, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
@@ -122,7 +122,9 @@ pub struct Run {
     pub lease: OnceLock<Lease>,
     /// The cooldown tag that the operation has written.
     pub marker: OnceLock<Marker>,
-    pub record_tag: OnceLock<String>,
+    pub scaling_record: OnceLock<ScalingRecord>,
+    /// The records of the additions that a recovery continues, by clone.
+    pub resumed_additions: OnceLock<BTreeMap<DropletId, ScalingRecord>>,
     pub started_work: OnceLock<StartedWork>,
     /// Set once the operation has tried to extend the firewalls to clones. It holds the remark
     /// about a failure.
@@ -198,31 +200,6 @@ impl Run {
     /// be found even if its ID is unknown.
     pub fn operation_tag(&self, index: usize) -> OperationTag {
         OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
-    }
-
-    /// Returns the tag of the scaling record, after which the cluster has this many droplets.
-    pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
-        self.record_tag.get_or_init(|| {
-            let motive = match self.operation.explanation() {
-                Some(explanation) => explanation.motive,
-                None => Motive::Manual,
-            };
-            self.new_record_tag(observation, count_after, motive)
-        })
-    }
-
-    pub fn new_record_tag(
-        &self,
-        observation: &Observation,
-        count_after: usize,
-        motive: Motive,
-    ) -> String {
-        let count_before =
-            observation.members.iter().filter(|member| !member.is_draining()).count();
-        let now = self.cloud.clock().now();
-        let record =
-            ScalingRecord::new(now, (count_before, count_after), motive.into(), &self.host);
-        record.tag(&self.spec.clone_prefix)
     }
 
     /// Returns the handle for steps that belong to no particular clone, such as locking.

@@ -1,17 +1,20 @@
-//! Writes the [`WorkRecord`] of an operation, from which other processes learn what it does.
+//! The records of an operation, from which other processes learn what it does.
 //!
-//! The requests bypass the check for stale reads and have a short timeout, so that a failing API delays
-//! the operation as little as possible.
+//! The requests for a [`WorkRecord`] bypass the check for stale reads and have a short timeout, so that a
+//! failing API delays the operation as little as possible.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::{Run, lock};
-use crate::control::scaling::{Kind, Outcome, Plan};
+use crate::control::scaling::{CloneProgress, Kind, Outcome, Phase, Plan};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
-    DropletId, Member, Observation, Task, WorkEnd, WorkRecord, WorkResult,
+    DropletId, LargerChange, Member, Motive, Observation, ScalingRecord, Task, WorkEnd, WorkRecord,
+    WorkResult,
 };
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,8 +31,35 @@ pub struct StartedWork {
 }
 
 impl Run {
+    /// Returns the tag of the scaling record for a plan. A second plan extends the first one.
+    pub fn scaling_tag(&self, observation: &Observation, plan: &Plan) -> String {
+        let first = self.scaling_record.get();
+        let motive = match self.operation.explanation() {
+            Some(explanation) if first.is_none() => explanation.motive,
+            _ => Motive::Manual,
+        };
+        let part_of = match first {
+            Some(first) => Some(LargerChange::Addition(first.at)),
+            None => self.steering.replaced.clone().map(LargerChange::Replacement),
+        };
+        let removed = plan.existing().first().map(|clone| &clone.name);
+        let droplet = plan.new_names().first().or(removed).cloned();
+
+        let count_before =
+            observation.members.iter().filter(|member| !member.is_draining()).count();
+        let counts = (count_before, plan.count_after);
+        let record =
+            ScalingRecord::new(self.cloud.clock().now(), counts, motive.into(), &self.host);
+        let record = ScalingRecord { droplet, part_of, ..record };
+        self.scaling_record.get_or_init(|| record.clone());
+        record.tag(&self.spec.clone_prefix)
+    }
+
     /// Records the start of the planned work, if this kind of operation has a record.
     pub(super) async fn record_start(&self, plan: &Plan, observation: &Observation) {
+        if self.operation.kind() == Kind::Recover {
+            self.resumed_additions.get_or_init(|| self.unfinished_additions(observation));
+        }
         let Some(base) = observation.base_member() else { return };
         let droplets: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
         let Some(task) = self.task(&droplets, observation) else { return };
@@ -37,10 +67,6 @@ impl Run {
             return;
         };
 
-        let prefix = &self.spec.clone_prefix;
-        let is_over = |tag: &&String| {
-            WorkRecord::parse(prefix, tag).is_some_and(|record| !observation.is_running(&record))
-        };
         let record = WorkRecord {
             at: self.cloud.clock().now(),
             nonce: self.nonce.clone(),
@@ -54,10 +80,26 @@ impl Run {
         let started = self.started_work.get_or_init(|| StartedWork {
             record,
             base: base.droplet.id,
-            earlier_tags: base.droplet.tags.iter().filter(is_over).cloned().collect(),
+            earlier_tags: self.ended_work_tags(base, observation),
         });
         let limit = if self.operation.change.is_urgent() { URGENT_TIMEOUT } else { WRITE_TIMEOUT };
         self.try_recording(limit, self.add_record(&started.record, started.base)).await;
+    }
+
+    fn unfinished_additions(
+        &self,
+        observation: &Observation,
+    ) -> BTreeMap<DropletId, ScalingRecord> {
+        let clones = observation.members.iter().filter(|it| it.droplet.pending().is_some());
+        clones.filter_map(|it| Some((it.droplet.id, it.scaling_record(&self.spec)?))).collect()
+    }
+
+    fn ended_work_tags(&self, base: &Member, observation: &Observation) -> Vec<String> {
+        let is_over = |tag: &&String| {
+            WorkRecord::parse(&self.spec.clone_prefix, tag)
+                .is_some_and(|record| !observation.is_running(&record))
+        };
+        base.droplet.tags.iter().filter(is_over).cloned().collect()
     }
 
     /// A recovery only has a record if it puts droplets back. Otherwise it is a part of a scaling, or
@@ -100,6 +142,77 @@ impl Run {
             }
             for tag in &started.earlier_tags {
                 cloud.untag_droplet(tag, started.base).await?;
+            }
+            Ok(())
+        })
+        .await;
+    }
+
+    /// Records that a pause or limits have been changed. That takes a moment, so the start has no record.
+    pub async fn record_setting(&self, task: Task, observation: &Observation) {
+        let now = self.cloud.clock().now();
+        let record = WorkRecord {
+            at: lock(&self.state).started_at,
+            nonce: self.nonce.clone(),
+            task,
+            droplets: Vec::new(),
+            name: String::new(),
+            position: None,
+            end: Some(WorkEnd { at: now, result: WorkResult::Done }),
+            host: self.host.to_string(),
+        };
+        self.record_result(&record, observation).await;
+    }
+
+    /// Records the new clones that were never created, or were deleted again. Any other failure is
+    /// not final, because a recovery can still finish the clone.
+    pub async fn record_failed_additions(&self) {
+        for record in self.failed_additions() {
+            if let Some(observation) = self.last_observation().await {
+                self.record_result(&record, &observation).await;
+            }
+        }
+    }
+
+    /// Returns one record for each scale-up of which this operation has given up clones.
+    fn failed_additions(&self) -> Vec<WorkRecord> {
+        let now = self.cloud.clock().now();
+        let leftovers = lock(&self.leftovers).clone();
+        let clones = lock(&self.state).clones.clone();
+
+        let mut by_start = BTreeMap::<Timestamp, WorkRecord>::new();
+        for (index, clone) in clones.iter().enumerate() {
+            if !leftovers.contains_key(&index)
+                && let Some(addition) = self.failed_addition_of(clone)
+                && let Some(name) = &clone.name
+            {
+                let new_record = || WorkRecord::of_failed_addition(addition, Vec::new(), name, now);
+                let record = by_start.entry(addition.started_at()).or_insert_with(new_record);
+                record.droplets.extend(clone.droplet);
+            }
+        }
+        by_start.into_values().collect()
+    }
+
+    /// Returns the scale-up of a clone whose addition has failed, or which a recovery has deleted.
+    fn failed_addition_of(&self, clone: &CloneProgress) -> Option<&ScalingRecord> {
+        let outcome = clone.outcome.as_ref()?;
+        if self.operation.kind() == Kind::Up {
+            return if outcome.is_done() { None } else { self.scaling_record.get() };
+        }
+        if clone.phases.iter().any(|state| state.phase == Phase::Delete) {
+            return self.resumed_additions.get()?.get(&clone.droplet?);
+        }
+        None
+    }
+
+    /// Makes this the only record of ended work on the base droplet.
+    async fn record_result(&self, record: &WorkRecord, observation: &Observation) {
+        let Some(base) = observation.base_member() else { return };
+        self.try_recording(WRITE_TIMEOUT, async {
+            self.add_record(record, base.droplet.id).await?;
+            for tag in self.ended_work_tags(base, observation) {
+                self.cloud.client().untag_droplet(&tag, base.droplet.id).await?;
             }
             Ok(())
         })

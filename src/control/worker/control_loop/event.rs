@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
-use super::records::describe_work;
+use super::records::{describe_scaling, describe_work};
 use super::state::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
@@ -67,11 +67,11 @@ impl NewEvent {
     }
 
     /// Ties an event about an addition to the scale-up that has created this clone.
-    pub fn tie_to(&mut self, clone: Option<&Member>, spec: &ClusterSpec) {
+    pub fn tie_to(&mut self, clone: Option<&Member>) {
         if self.topic == Some(Topic::Addition)
-            && let Some(record) = clone.and_then(|clone| clone.scaling_record(spec))
+            && let Some(added_at) = clone.and_then(Member::added_at)
         {
-            self.scaled_at = Some(record.at);
+            self.scaled_at = Some(added_at);
         }
     }
 }
@@ -148,6 +148,8 @@ pub enum EventKind {
     Worked {
         record: WorkRecord,
         is_running: bool,
+        /// The numbers of droplets before and after a failed addition, if it has added some.
+        planned: Option<(usize, usize)>,
     },
     /// Any process has started a release. The text says what has become of it.
     Released {
@@ -212,6 +214,11 @@ pub(crate) enum Topic {
     Return,
     /// A droplet is off, or on again.
     Power,
+    /// Autoscaling is paused.
+    Pause,
+    PauseEnd,
+    /// Temporary limits apply.
+    Limits,
     /// All droplets wait for something, such as a database.
     Stall,
     /// A topic that a later version of dropscale has recorded.
@@ -231,6 +238,8 @@ impl Topic {
             FindingKind::TakenOut | FindingKind::Detached => Some(Self::TakeOut),
             FindingKind::LeftOut => Some(Self::Return),
             FindingKind::Off => Some(Self::Power),
+            FindingKind::Paused { .. } => Some(Self::Pause),
+            FindingKind::TemporaryLimits { .. } => Some(Self::Limits),
             _ => None,
         }
     }
@@ -285,7 +294,7 @@ impl EventKind {
                 Outcome::Failed(_) => Level::Error,
             },
             Self::OperationRefused { kind, .. } => refusal_level(*kind),
-            Self::Worked { record, is_running } => match record.end.map(|end| end.result) {
+            Self::Worked { record, is_running, .. } => match record.end.map(|end| end.result) {
                 Some(WorkResult::Done | WorkResult::Unchecked) => Level::Done,
                 Some(WorkResult::Failed) => Level::Error,
                 None if *is_running => Level::Info,
@@ -316,6 +325,8 @@ impl EventKind {
         let Self::OperationEnded { kind, outcome, .. } = self else { return None };
         match outcome {
             Outcome::Done(_) if *kind == Kind::Deploy => Some(Topic::ReleaseStart),
+            Outcome::Done(_) if *kind == Kind::Pause => Some(Topic::Pause),
+            Outcome::Done(_) if *kind == Kind::Resume => Some(Topic::PauseEnd),
             Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
             _ if kind.is_release_step() => Some(Topic::ReleaseStep),
             _ => None,
@@ -423,10 +434,10 @@ impl EventKind {
             }
             Self::Configured => "The changed configuration applies now".into(),
             Self::ConfigurationProblem(problem) => problem.clone(),
-            Self::Scaled(ScalingRecord { from, to, reason, host, .. }) => {
-                advise!("{from} → {to} droplets: {reason} ({host})")
+            Self::Scaled(record) => describe_scaling(record).into(),
+            Self::Worked { record, is_running, planned } => {
+                describe_work(record, *is_running, *planned).into()
             }
-            Self::Worked { record, is_running } => describe_work(record, *is_running).into(),
             Self::Released { text, .. } => text.clone().into(),
             Self::ServingChanged { from, to } => advise!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),

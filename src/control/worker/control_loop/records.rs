@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::event::{Event, EventKind, MAX_LAG};
 use super::state::ClusterState;
 use crate::model::cluster::{
-    ReleaseKind, Sample, WorkRecord, WorkResult, elapsed, format_duration,
+    ReleaseKind, Sample, ScalingRecord, WorkRecord, WorkResult, elapsed, format_duration,
 };
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
@@ -48,12 +48,18 @@ impl ClusterState {
                     scalings.push(record);
                 }
             }
+            scalings.sort_by_key(|scaling| scaling.at);
+            scalings = ScalingRecord::join_extensions(&scalings);
+
             for release in PastRelease::all(observation) {
                 dated.push((release.record.at, release_event(&release)));
             }
             for record in observation.work_records.iter() {
                 let is_running = observation.is_running(record);
-                dated.push((record.at, EventKind::Worked { record: record.clone(), is_running }));
+                let failed = scalings.iter().position(|scaling| record.is_failure_of(scaling));
+                let planned = failed.and_then(|index| record.partial_plan(&scalings.remove(index)));
+                let kind = EventKind::Worked { record: record.clone(), is_running, planned };
+                dated.push((record.at, kind));
             }
         }
         dated.extend(scalings.into_iter().map(|record| (record.at, EventKind::Scaled(record))));
@@ -74,9 +80,21 @@ impl ClusterState {
     }
 }
 
-pub(super) fn describe_work(record: &WorkRecord, is_running: bool) -> String {
+/// The present tense fits the time of the row, which is the start of the scaling.
+pub(super) fn describe_scaling(record: &ScalingRecord) -> String {
+    let ScalingRecord { from, to, .. } = record;
+    let verb = if record.is_addition() { "adds" } else { "removes" };
+    let host = machine(&record.host);
+    format!("{host} {verb} {} ({from} → {to}): {}", record.names(), record.describe_reason())
+}
+
+pub(super) fn describe_work(
+    record: &WorkRecord,
+    is_running: bool,
+    planned: Option<(usize, usize)>,
+) -> String {
     let verb = record.task.verb();
-    let names = record.names();
+    let names = record.task.setting().map_or_else(|| record.names(), str::to_owned);
     let deed = match record.end.map(|end| end.result) {
         Some(WorkResult::Done) => format!("has {}", verb.perfect(&names)),
         Some(WorkResult::Unchecked) => {
@@ -90,6 +108,9 @@ pub(super) fn describe_work(record: &WorkRecord, is_running: bool) -> String {
         None => format!("stopped {} without a known result", verb.ongoing(&names)),
     };
     let host = machine(&record.host);
+    if let Some((from, to)) = planned {
+        return format!("{host} {deed} ({from} → {to} was planned)");
+    }
     match &record.position {
         Some(position) => format!("{host} {deed} ({} of {})", position.number, position.total),
         None => format!("{host} {deed}"),
@@ -130,6 +151,7 @@ fn explains_count(record: &Event, change: &Event) -> bool {
     let EventKind::ServingChanged { from, to } = change.kind else { return false };
     let (started_at, may_cause_it) = match &record.kind {
         EventKind::Scaled(scaling) => (scaling.at, (scaling.from < scaling.to) == (from < to)),
+        EventKind::Worked { record: work, planned: Some(_), .. } => (work.at, true),
         EventKind::Worked { record: work, .. } => {
             (work.at, from.abs_diff(to) <= work.droplets.len())
         }

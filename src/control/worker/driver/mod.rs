@@ -123,6 +123,8 @@ pub struct Driver<'a> {
     is_series: bool,
     /// The step that a series is at.
     position: Option<SeriesPosition>,
+    /// The name of the clone that is being replaced.
+    replaced: Option<String>,
 }
 
 /// The verdict that was announced last.
@@ -173,6 +175,7 @@ impl<'a> Driver<'a> {
             has_warned_of_load: false,
             is_series: false,
             position: None,
+            replaced: None,
         }
     }
 
@@ -434,6 +437,7 @@ impl<'a> Driver<'a> {
         let steering = Steering {
             unlocked: self.unlocked.clone(),
             position: self.position.clone(),
+            replaced: self.replaced.clone(),
             ..Steering::default()
         };
         let runner = self.controller.runner();

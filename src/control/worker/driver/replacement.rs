@@ -258,7 +258,9 @@ impl Driver<'_> {
             .during(async {
                 let precedence = self.wait_for_rivals(clone, Some(&nonce)).await?;
                 if precedence == Precedence::Ours {
-                    self.run_both_steps(replacement, begin).await?;
+                    let result = self.run_both_steps(replacement, begin).await;
+                    self.replaced = None;
+                    result?;
                 }
                 Ok(precedence)
             })
@@ -284,6 +286,7 @@ impl Driver<'_> {
 
         let plan = self.plan_replacement(replacement, &evaluation).await?;
         if let Some(addition) = &plan.addition {
+            self.replaced = Some(replacement.droplet.name.clone());
             if plan.removes_first() {
                 begin(&plan.removal);
                 self.start_removal(replacement, Purpose::MakeRoom).await?;

@@ -1,6 +1,9 @@
 //! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new
 //! machine knows about it, too. Clones get it in their create request. A removal only creates it in
-//! the account. Earlier versions ignore the tag.
+//! the account.
+//!
+//! A record's droplet and part share the field of the machine. Earlier versions would ignore a tag
+//! with more fields, and their decisions depend on the records.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,14 +11,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
-use super::fields::{host_label, parse_unix_seconds};
+use super::fields::{host_label, name_droplets, name_label, parse_name, parse_unix_seconds};
 use super::motive::{Motive, describe_word};
 use super::table::SCALING_RECORD;
-use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
+use crate::model::cluster::{Busy, Metric, Tag, TagValue, Verb, elapsed};
+use crate::util::amount::plural;
 
 /// How long a record of scaling or other work is kept.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
+
+/// Separates the machine, the droplet and the part in the last field.
+const SEPARATOR: &str = "__";
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ScalingRecord {
@@ -28,6 +35,38 @@ pub struct ScalingRecord {
     pub reason: RecordedReason,
     /// The machine that scaled the cluster.
     pub host: String,
+    /// The name of the first droplet that is added or removed. Records before 0.14.0 have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub droplet: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<LargerChange>,
+}
+
+/// The change that a scaling is a part of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LargerChange {
+    /// The replacement of the clone with this name.
+    Replacement(String),
+    /// The addition that started at this time. A person has asked for more clones while it ran.
+    Addition(Timestamp),
+}
+
+impl LargerChange {
+    fn parse(text: &str) -> Option<Self> {
+        match text.split_once('-')? {
+            ("for", name) => Some(Self::Replacement(parse_name(name))),
+            ("since", at) => parse_unix_seconds(at).map(Self::Addition),
+            _ => None,
+        }
+    }
+
+    fn code(&self) -> String {
+        match self {
+            Self::Replacement(name) => format!("for-{}", name_label(name)),
+            Self::Addition(started_at) => format!("since-{}", started_at.as_second()),
+        }
+    }
 }
 
 /// The reason for a scaling, in a few characters.
@@ -129,7 +168,57 @@ impl ScalingRecord {
         reason: RecordedReason,
         host: &str,
     ) -> Self {
-        Self { at, from, to, reason, host: host_label(host) }
+        Self { at, from, to, reason, host: host_label(host), droplet: None, part_of: None }
+    }
+
+    pub(crate) fn is_addition(&self) -> bool {
+        self.to > self.from
+    }
+
+    /// Returns when the operation started. An extended addition has a record for each extension.
+    pub(crate) fn started_at(&self) -> Timestamp {
+        match self.part_of {
+            Some(LargerChange::Addition(started_at)) => started_at,
+            _ => self.at,
+        }
+    }
+
+    /// Returns one record for each operation, by adding each extension to the record that it extends.
+    pub(crate) fn join_extensions(records: &[Self]) -> Vec<Self> {
+        let mut joined = Vec::<Self>::new();
+        for record in records {
+            let is_start = |it: &&mut Self| it.at == record.started_at() && it.is_addition();
+            if record.started_at() < record.at
+                && let Some(start) = joined.iter_mut().rfind(is_start)
+            {
+                start.to = start.to.saturating_add(record.to.saturating_sub(record.from));
+                if start.motive() != Motive::Manual {
+                    start.part_of.clone_from(&record.part_of);
+                }
+            } else {
+                joined.push(record.clone());
+            }
+        }
+        joined
+    }
+
+    /// Names the droplets that are added or removed, or counts them if the record has no name.
+    pub(crate) fn names(&self) -> String {
+        let count = self.to.abs_diff(self.from);
+        match &self.droplet {
+            Some(first) => name_droplets(first, count),
+            None => plural(count, "droplet"),
+        }
+    }
+
+    pub(crate) fn describe_reason(&self) -> String {
+        match &self.part_of {
+            Some(LargerChange::Replacement(name)) => Verb::REPLACE.ongoing(name),
+            Some(LargerChange::Addition(_)) if self.motive() != Motive::Manual => {
+                format!("{}, extended by hand", self.reason)
+            }
+            _ => self.reason.to_string(),
+        }
     }
 
     pub(crate) fn motive(&self) -> Motive {
@@ -154,8 +243,15 @@ impl ScalingRecord {
         let from = parts.next()?.parse().ok()?;
         let to = parts.next()?.parse().ok()?;
         let reason = RecordedReason::parse(parts.next()?)?;
-        let host = parts.next()?.to_owned();
-        parts.next().is_none().then_some(Self { at, from, to, reason, host })
+
+        let mut last_field = parts.next()?.splitn(3, SEPARATOR);
+        let host = last_field.next()?.to_owned();
+        let droplet = last_field.next().map(parse_name);
+        let part_of = match last_field.next() {
+            Some(text) => Some(LargerChange::parse(text)?),
+            None => None,
+        };
+        parts.next().is_none().then_some(Self { at, from, to, reason, host, droplet, part_of })
     }
 
     /// Parses all tags that belong to this clone prefix, the newest entry last.
@@ -167,8 +263,20 @@ impl ScalingRecord {
     }
 
     pub fn tag(&self, prefix: &str) -> String {
-        let Self { at, from, to, reason, host } = self;
-        format!("{SCALING_RECORD}{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
+        let Self { at, from, to, reason, host, droplet, part_of } = self;
+        let mut last_field = vec![host.clone()];
+        if let Some(name) = droplet {
+            // A name with two dots in a row, or one at its end, would contain the separator.
+            let pieces: Vec<&str> = name.split('.').filter(|piece| !piece.is_empty()).collect();
+            last_field.push(name_label(&pieces.join(".")).trim_end_matches('_').to_owned());
+            last_field.extend(part_of.as_ref().map(LargerChange::code));
+        }
+        format!(
+            "{SCALING_RECORD}{prefix}:{}:{from}:{to}:{}:{}",
+            at.as_second(),
+            reason.code(),
+            last_field.join(SEPARATOR)
+        )
     }
 
     /// Returns the entries that are no longer needed. `entries` must be sorted, oldest first.
@@ -185,7 +293,7 @@ pub(super) fn count_expired<T>(records: &[T], time: fn(&T) -> Timestamp, now: Ti
 
 impl fmt::Display for ScalingRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} → {}: {} ({})", self.from, self.to, self.reason, self.host)
+        write!(f, "{} → {} by {}: {}", self.from, self.to, self.host, self.describe_reason())
     }
 }
 
@@ -226,12 +334,64 @@ mod tests {
             let entry = entry(0, reason);
             let read = ScalingRecord::parse("web", &entry.tag("web")).unwrap();
             assert_eq!(read, entry);
-            assert_eq!(read.to_string(), format!("3 → 6: {text} (bastion-2)"));
+            assert_eq!(read.to_string(), format!("3 → 6 by bastion-2: {text}"));
         }
         assert_eq!(
             ScalingRecord::parse("we", &entry(0, RecordedReason::word("manual")).tag("web")),
             None
         );
+    }
+
+    #[test]
+    fn any_names_fit_into_a_valid_tag_with_the_fields_of_earlier_versions() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let name = |rng: &mut fastrand::Rng| -> String {
+            (0..rng.usize(1..60)).map(|_| rng.choice(['w', '1', '-', '.']).unwrap()).collect()
+        };
+        let prefix = "w".repeat(40);
+        for _ in 0..1000 {
+            let longest_reason = Motive::loss(&[&"w".repeat(40)], Loss::Unhealthy);
+            let parts = [
+                (longest_reason, None),
+                (Motive::Manual, Some(LargerChange::Replacement(name(&mut rng)))),
+                (
+                    Motive::Manual,
+                    Some(LargerChange::Addition(entry(0, RecordedReason::word("manual")).at)),
+                ),
+            ];
+            let (motive, part_of) = rng.choice(parts).unwrap();
+            let record = ScalingRecord {
+                host: "h".repeat(rng.usize(..=40)),
+                droplet: Some(name(&mut rng)),
+                part_of,
+                ..entry(60, motive.into())
+            };
+
+            let tag = record.tag(&prefix);
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-:".contains(&byte);
+            assert!(tag.len() <= 255 && tag.bytes().all(is_allowed), "{tag}");
+            assert_eq!(tag.split(':').count(), 7, "{tag}");
+
+            // An expired record is deleted by the tag that it prints.
+            let read = ScalingRecord::parse(&prefix, &tag).unwrap();
+            assert_eq!(read.tag(&prefix), tag);
+            assert_eq!((&read.host, read.started_at()), (&record.host, record.started_at()));
+        }
+    }
+
+    #[test]
+    fn an_extension_counts_for_the_addition_that_it_extends() {
+        let start = entry(0, RecordedReason::Target(Metric::Cpu, 84.0, 60.0));
+        let later = ScalingRecord { from: 6, to: 7, ..entry(30, RecordedReason::word("manual")) };
+        let part_of = Some(LargerChange::Addition(start.at));
+        let extension = ScalingRecord { part_of, ..later.clone() };
+
+        let joined = ScalingRecord::join_extensions(&[start.clone(), extension.clone()]);
+        let texts: Vec<String> = joined.iter().map(ScalingRecord::to_string).collect();
+        assert_eq!(texts, ["3 → 7 by bastion-2: CPU 84%, target 60%, extended by hand"]);
+
+        assert_eq!(ScalingRecord::join_extensions(&[start, later]).len(), 2);
+        assert_eq!(ScalingRecord::join_extensions(&[extension]).len(), 1);
     }
 
     #[test]

@@ -576,10 +576,11 @@ const RECORDS: &[TagKind] = &[
     TagKind {
         start: SCALING_RECORD,
         scope: TagScope::Prefix,
-        fields: "<time>:<from>:<to>:<reason>:<host>",
+        fields: "<time>:<from>:<to>:<reason>:<host>__<name>__<part>",
         read: |fields| ScalingRecord::from_fields(fields).map(TagValue::ScalingRecord),
         carrier: Carrier::Clone,
-        meaning: "A scaling record, for `history`. The record of a removal is on no droplet",
+        meaning: "A scaling record, with the name of its first droplet. Only the steps of `replace` \
+                  and the extension of an addition have a part. A removal's record is on no droplet",
         end: "after a week, or 100 newer ones",
         removers: &[Remover::Undo],
         signs: &[],
@@ -591,7 +592,8 @@ const RECORDS: &[TagKind] = &[
         read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
         carrier: Carrier::Base,
         meaning: "A work record, from which every machine shows a reboot, `run --rolling`, \
-                  `detach`, `attach` or `power-on`. Only the newest is on a droplet",
+                  `detach`, `attach`, `power-on`, a pause, limits or a failed addition. Only the \
+                  newest is on a droplet",
         end: "after a week, or 100 newer ones",
         removers: &[Remover::Person, Remover::Undo],
         signs: &[],

@@ -1,5 +1,6 @@
-//! Work records: which machine does what to existing droplets, and how that has ended. Additions,
-//! removals and releases have records of their own.
+//! Work records: which machine does what to existing droplets or to autoscaling, and how that has
+//! ended. Additions, removals and releases have records of their own, and an addition only gets a work
+//! record if it fails.
 //!
 //! An operation writes its record on the base droplet when it starts, and replaces it with one that
 //! has the result. Only the newest record stays on that droplet. No decision about the droplets
@@ -11,13 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
+use super::fields::{
+    MAX_TAG_LENGTH, host_label, name_droplets, name_label, parse_name, parse_unix_seconds,
+};
 use super::scalings::count_expired;
 use super::table::WORK_RECORD;
-use crate::model::cluster::{DropletId, Nonce, Observation, Tag, TagValue, Verb};
-
-/// The most characters of a droplet's name that a record stores.
-const MAX_NAME: usize = 40;
+use crate::model::cluster::{DropletId, Nonce, Observation, ScalingRecord, Tag, TagValue, Verb};
 
 /// The most characters of a droplet's ID, with its separator.
 const MAX_ID: usize = 21;
@@ -29,8 +29,9 @@ pub struct WorkRecord {
     /// The operation's ID, as in its lock and in the history file.
     pub nonce: Nonce,
     pub task: Task,
+    /// Empty for a change of autoscaling, and for clones that were never created.
     pub droplets: Vec<DropletId>,
-    /// The name of the droplet with the lowest ID, which may be gone when the record is read.
+    /// The name of the first droplet, which may be gone when the record is read.
     pub name: String,
     pub position: Option<SeriesPosition>,
     /// `None` while the operation runs, and after it was killed.
@@ -38,7 +39,7 @@ pub struct WorkRecord {
     pub host: String,
 }
 
-/// What an operation does to droplets that stay in the cluster.
+/// What an operation does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
@@ -52,6 +53,13 @@ pub enum Task {
     Command,
     /// A recovery puts back what a reboot or a command has left outside.
     Recover,
+    /// An addition has given these clones up.
+    Add,
+    Pause,
+    Resume,
+    SetLimits,
+    EndLimits,
+    ForgetLimit,
 }
 
 /// The place of an operation in a series.
@@ -86,7 +94,7 @@ pub enum WorkResult {
 }
 
 impl Task {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 13] = [
         Self::Detach,
         Self::Attach,
         Self::PowerOn,
@@ -94,6 +102,12 @@ impl Task {
         Self::PowerCycle,
         Self::Command,
         Self::Recover,
+        Self::Add,
+        Self::Pause,
+        Self::Resume,
+        Self::SetLimits,
+        Self::EndLimits,
+        Self::ForgetLimit,
     ];
 
     fn code(self) -> &'static str {
@@ -105,6 +119,12 @@ impl Task {
             Self::PowerCycle => "power-cycle",
             Self::Command => "run",
             Self::Recover => "recover",
+            Self::Add => "add",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::SetLimits => "set-limits",
+            Self::EndLimits => "end-limits",
+            Self::ForgetLimit => "forget-limit",
         }
     }
 
@@ -116,6 +136,23 @@ impl Task {
             Self::Reboot => Verb::REBOOT,
             Self::PowerCycle => Verb::POWER_CYCLE,
             Self::Command => Verb::RUN_COMMAND,
+            Self::Add => Verb::ADD,
+            Self::Pause => Verb::PAUSE,
+            Self::Resume => Verb::RESUME,
+            Self::SetLimits => Verb::SET,
+            Self::EndLimits => Verb::END,
+            Self::ForgetLimit => Verb::FORGET,
+        }
+    }
+
+    /// Returns what the task changes, unless it works on droplets.
+    pub(crate) fn setting(self) -> Option<&'static str> {
+        match self {
+            Self::Pause | Self::Resume => Some("autoscaling"),
+            Self::SetLimits => Some("temporary limits"),
+            Self::EndLimits => Some("the temporary limits"),
+            Self::ForgetLimit => Some("the learned limit"),
+            _ => None,
         }
     }
 }
@@ -168,19 +205,50 @@ impl SeriesPosition {
 }
 
 impl WorkRecord {
+    /// Returns the record of a scale-up that has given up these clones, of which the first has this
+    /// name. Its ID follows from the scale-up, because a later recovery can give up more of them.
+    pub(crate) fn of_failed_addition(
+        addition: &ScalingRecord,
+        droplets: Vec<DropletId>,
+        name: &str,
+        now: Timestamp,
+    ) -> Self {
+        let at = addition.started_at();
+        Self {
+            at,
+            nonce: Nonce::new(at.as_second().unsigned_abs()),
+            task: Task::Add,
+            droplets,
+            name: name.to_owned(),
+            position: None,
+            end: Some(WorkEnd { at: now, result: WorkResult::Failed }),
+            host: addition.host.clone(),
+        }
+    }
+
+    pub(crate) fn is_failure_of(&self, scaling: &ScalingRecord) -> bool {
+        self.task == Task::Add && self.at == scaling.at
+    }
+
+    /// Returns the counts of the failed scale-up, unless this record covers all of its clones.
+    pub(crate) fn partial_plan(&self, addition: &ScalingRecord) -> Option<(usize, usize)> {
+        let ScalingRecord { from, to, .. } = *addition;
+        (to.saturating_sub(from) > self.droplets.len().max(1)).then_some((from, to))
+    }
+
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
         let [at, nonce, task, position, end, droplets, name, host] =
             fields.split(':').collect::<Vec<_>>()[..]
         else {
             return None;
         };
-        let droplets = droplets.split('-').map(|id| id.parse().ok().map(DropletId));
+        let droplets = droplets.split_terminator('-').map(|id| id.parse().ok().map(DropletId));
         Some(Self {
             at: parse_unix_seconds(at)?,
             nonce: Nonce::parse(nonce)?,
             task: Task::ALL.into_iter().find(|known| known.code() == task)?,
             droplets: droplets.collect::<Option<_>>()?,
-            name: name.replace('_', "."),
+            name: parse_name(name),
             position: if position.is_empty() {
                 None
             } else {
@@ -239,15 +307,15 @@ impl WorkRecord {
             let ids: Vec<String> = droplets.iter().map(DropletId::to_string).collect();
             format!("{start}:{}:{end}", ids.join("-"))
         };
+        if self.droplets.is_empty() {
+            return vec![tag(&[])];
+        }
         self.droplets.chunks((room / MAX_ID).max(1)).map(tag).collect()
     }
 
     /// Names the droplets, such as `web003 and 2 more`.
     pub(crate) fn names(&self) -> String {
-        match self.droplets.len() {
-            0 | 1 => self.name.clone(),
-            count => format!("{} and {} more", self.name, count - 1),
-        }
+        name_droplets(&self.name, self.droplets.len())
     }
 
     /// Returns the records that are still kept. `records` must be sorted, oldest first.
@@ -277,14 +345,9 @@ impl Observation {
     }
 }
 
-/// Returns the name of a droplet with the characters that a tag allows. No name has a `_`.
-fn name_label(name: &str) -> String {
-    let allowed = name.chars().filter(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.'));
-    allowed.take(MAX_NAME).collect::<String>().replace('.', "_")
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::fields::MAX_NAME;
     use super::*;
 
     fn at(second: i64) -> Timestamp {
@@ -305,7 +368,7 @@ mod tests {
             at: at(0),
             nonce: Nonce::new(rng.u64(..)),
             task: rng.choice(Task::ALL).unwrap(),
-            droplets: (first_id..first_id + rng.u64(1..40)).map(DropletId).collect(),
+            droplets: (first_id..first_id + rng.u64(0..40)).map(DropletId).collect(),
             name: "web-1.example.com".repeat(3)[..rng.usize(1..=MAX_NAME)].to_owned(),
             position: rng.bool().then_some(position),
             end: rng.bool().then_some(end),

@@ -28,7 +28,7 @@ struct Summary<'a> {
     kind: Kind,
     started_at: i64,
     ended_at: Option<i64>,
-    /// The droplets that are known. The records of scalings and releases name none.
+    /// The droplets that are known. The records of scalings and releases have no IDs.
     droplets: &'a [DropletId],
     is_done: bool,
 }
@@ -38,14 +38,14 @@ impl<'a> Summary<'a> {
         let at = row.event.at.as_second();
         match &row.event.kind {
             EventKind::Scaled(record) => Some(Self {
-                kind: if record.to > record.from { Kind::Up } else { Kind::Down },
+                kind: if record.is_addition() { Kind::Up } else { Kind::Down },
                 started_at: at,
                 ended_at: None,
                 droplets: &[],
                 is_done: false,
             }),
             EventKind::Worked { record, .. } => Some(Self {
-                kind: record.task.into(),
+                kind: Kind::from(record.task).whole(),
                 started_at: record.at.as_second(),
                 ended_at: record.end.as_ref().map(|end| end.at.as_second()),
                 droplets: &record.droplets,
@@ -98,7 +98,11 @@ impl<'a> Summary<'a> {
         let topic = row.event.topic;
         if matches!(self.kind, Kind::Up | Kind::Down) {
             let own_topic = if self.kind == Kind::Up { Topic::Addition } else { Topic::Removal };
-            return topic == Some(own_topic) && at - self.started_at <= LONGEST_SCALING_S;
+            // Only a failed addition has droplets, which are deleted again.
+            let is_undoing = topic == Some(Topic::Removal)
+                && row.droplet().is_some_and(|id| self.droplets.contains(&id));
+            let is_own = topic == Some(own_topic) || is_undoing;
+            return is_own && at - self.started_at <= LONGEST_SCALING_S;
         }
 
         if self.kind == Kind::Deploy {
@@ -109,10 +113,17 @@ impl<'a> Summary<'a> {
             return is_step && self.ended_at.is_none_or(|end| at - end <= MAX_DELAY_S);
         }
 
+        let is_recent = at - self.ended_at.unwrap_or(self.started_at) <= MAX_DELAY_S;
+        match topic {
+            Some(Topic::Pause) => return self.kind == Kind::Pause && is_recent,
+            Some(Topic::PauseEnd) => return self.kind == Kind::Resume && is_recent,
+            Some(Topic::Limits) => return self.kind == Kind::Limit && is_recent,
+            _ => {}
+        }
+
         if self.droplets.is_empty() || !self.may_concern(row.droplet()) {
             return false;
         }
-        let is_recent = at - self.ended_at.unwrap_or(self.started_at) <= MAX_DELAY_S;
         match (topic, row.event.level()) {
             // An interface that opens later finds the droplet outside, too.
             (Some(Topic::TakeOut), Level::Info | Level::Warning) if self.kind == Kind::Detach => {
@@ -209,7 +220,7 @@ fn find_causes(rows: &[EventRow]) -> Vec<Option<usize>> {
         } else if row.event.topic.is_some_and(Topic::is_of_scaling)
             && (row.droplet().is_none() || row.droplet() != rows[owner].droplet())
         {
-            // The record of a scaling names no droplets, so the problem may be that of an earlier one.
+            // The record of a scaling has no IDs, so the problem may be that of an earlier one.
             owners[index] = None;
         }
     }

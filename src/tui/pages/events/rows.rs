@@ -11,7 +11,7 @@ use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{Event, EventKind, Topic};
-use crate::model::cluster::{Advice, DropletId, ScalingRecord, advise};
+use crate::model::cluster::{Advice, DropletId, ScalingRecord, Task, advise};
 use crate::model::findings::Level;
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
@@ -128,7 +128,7 @@ impl EventRow {
             .iter()
             .filter(|event| event.level() != Level::Info || is_news_of_clone(event));
         let last = results.max_by_key(|event| event.at)?;
-        let is_addition = matches!(&self.event.kind, EventKind::Scaled(it) if it.to > it.from);
+        let is_addition = matches!(&self.event.kind, EventKind::Scaled(it) if it.is_addition());
         let is_undone = is_addition && last.topic == Some(Topic::Removal);
         (last.level() >= Level::Warning || is_undone).then_some(last)
     }
@@ -174,6 +174,15 @@ impl EventRow {
             let marked_by = if is_work { &self.event } else { problem };
             return Wording::new(marked_by, advise!("{}: {}", text, why));
         }
+        // A record does not say how long a pause or limits last.
+        if let EventKind::Worked { record, .. } = &self.event.kind
+            && matches!(record.task, Task::Pause | Task::SetLimits)
+            && let Some(detail) = self.end().or(self.details.first())
+        {
+            let extra = outcome(detail).map_or_else(|| detail.text(), Outcome::text).plain();
+            return Wording { marked_by: &self.event, text, extra };
+        }
+
         // The operation's own end or a recovery knows more than a record without a good result.
         let is_complete = is_work && self.event.level() == Level::Done;
         let is_release = matches!(self.event.kind, EventKind::Released { .. });
@@ -216,12 +225,20 @@ impl EventRow {
     pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
         let theme = context.theme();
         context.targets.borrow_mut().events.extend(self.events().map(|event| event.id));
-        let Wording { marked_by, text, extra } = self.wording(context);
+        let Wording { marked_by, mut text, extra } = self.wording(context);
         let mut line = self.prefix(marked_by, context);
 
         let count =
             if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let free_width = usize::from(width).saturating_sub(line.width() + count.width());
+        // The reason of a scaling matters more than the names of its droplets.
+        if let EventKind::Scaled(record) = &self.event.kind
+            && self.problem().is_none()
+            && text.plain().width() > free_width
+        {
+            text = record.to_string().into();
+        }
+
         let is_heading = matches!(self.place, Place::Heading(_));
         let text = context.complete(text.cleaned());
         let text = context.highlight(if is_heading { text.bold() } else { text.into() });

@@ -39,7 +39,7 @@ impl<'a> Requesters<'a> {
         let mut added_by = HashMap::new();
         let mut removed_by = HashMap::new();
         for scaling in &cloud.scalings {
-            let (kind, time, known) = if scaling.to > scaling.from {
+            let (kind, time, known) = if scaling.is_addition() {
                 ("create", CREATION_TIME, &mut added_by)
             } else {
                 ("destroy", REMOVAL_TIME, &mut removed_by)
@@ -55,7 +55,7 @@ impl<'a> Requesters<'a> {
                 .filter(|(_, id)| !known.contains_key(id))
                 .collect();
 
-            // A record names no droplets, so it stands for as many of the next ones as it counts.
+            // A record has no IDs, so it stands for as many of the next ones as it counts.
             for (_, id) in next.into_iter().take(scaling.to.abs_diff(scaling.from)) {
                 known.insert(id, scaling);
             }
@@ -69,7 +69,7 @@ impl<'a> Requesters<'a> {
             return Some(requester(work.at, &work.host));
         }
         if let Some(scaling) = self.find_scaling(action) {
-            return Some(requester(scaling.at, &scaling.host));
+            return Some(requester(scaling.started_at(), &scaling.host));
         }
         let release = self.cloud.releases.iter().rfind(|release| is_of_release(action, release))?;
         Some(requester(release.record.at, &release.record.host))
@@ -95,7 +95,8 @@ fn is_of_work(action: &DropletAction, work: &WorkRecord) -> bool {
         Task::Reboot => &["reboot"],
         Task::PowerCycle => &["power_cycle"],
         Task::PowerOn | Task::Recover => &["power_on"],
-        Task::Detach | Task::Attach | Task::Command => &[],
+        Task::Add => &["create", "shutdown", "power_off", "destroy"],
+        _ => &[],
     };
     let time = work.end.map_or(Lock::LEASE, |end| elapsed(work.at, end.at) + SECOND);
     kinds.contains(&action.kind.as_str())

@@ -24,8 +24,8 @@ use crate::util::text::fit_name;
 /// The widest list of names in a row. It needs a limit, as one scale-up can add dozens of droplets.
 const MAX_NAMES_WIDTH: usize = 24;
 
-/// A recovery completes the clones of a scale-up within this time.
-const LONGEST_ADDITION: Duration = Duration::from_secs(3600);
+/// A recovery completes a scaling within this time.
+const LONGEST_SCALING: Duration = Duration::from_secs(3600);
 
 const UNCHECKED: &str = "its check was not awaited";
 
@@ -37,8 +37,8 @@ struct RecordedOperation<'a> {
     last: &'a Record,
     /// The last phase of each droplet.
     phases: BTreeMap<u64, &'a str>,
-    /// The droplets whose deletion the operation has requested.
-    deleted: BTreeSet<u64>,
+    /// The droplets whose deletion the operation has requested, with their names.
+    deleted: BTreeMap<u64, Option<&'a String>>,
     /// The version that the operation has rejected, if it is a step of a release.
     rejected: Option<Version>,
     /// When the operation ended, including a later deletion of its queue workers.
@@ -65,7 +65,7 @@ impl<'a> RecordedOperation<'a> {
             first,
             last: first,
             phases: BTreeMap::new(),
-            deleted: BTreeSet::new(),
+            deleted: BTreeMap::new(),
             rejected: None,
             ended_at: first.at,
             draining: 0,
@@ -85,7 +85,7 @@ impl<'a> RecordedOperation<'a> {
             self.phases.insert(droplet, phase);
         }
         if is_phase(record, Phase::Delete) {
-            self.deleted.insert(droplet);
+            self.deleted.insert(droplet, record.droplet_name.as_ref());
         }
     }
 
@@ -112,9 +112,23 @@ impl<'a> RecordedOperation<'a> {
         if self.phases.is_empty() {
             return self.last.outcome.as_deref() == Some("refused");
         }
-        self.is_done()
-            && self.deleted.is_empty()
-            && entries.iter().any(|it| self.completes(it, entries))
+        if !self.is_done() {
+            return false;
+        }
+        if self.deleted.is_empty() {
+            return entries.iter().any(|it| self.completes(it, entries));
+        }
+        entries.iter().any(|it| self.completes_removal(it))
+    }
+
+    /// Returns true for another machine's removal of the clones that this recovery has deleted.
+    fn completes_removal(&self, entry: &HistoryEntry) -> bool {
+        let HistoryEntry::Scaling(removal) = entry else { return false };
+        let is_deleted = |name: &String| self.deleted.values().any(|it| *it == Some(name));
+        removal.droplet.as_ref().is_some_and(is_deleted)
+            && self.phases.len() <= removal.from.saturating_sub(removal.to)
+            && removal.at <= self.first.at
+            && elapsed(removal.at, self.first.at) <= LONGEST_SCALING
     }
 
     /// Returns true for an entry whose row already stands for what this recovery has done.
@@ -125,8 +139,8 @@ impl<'a> RecordedOperation<'a> {
                 let is_later_work = |it: &HistoryEntry| {
                     (scaling.at..=self.first.at).contains(&it.at()) && self.may_follow(it)
                 };
-                scaling.to > scaling.from
-                    && is_within(scaling.at, LONGEST_ADDITION)
+                scaling.is_addition()
+                    && is_within(scaling.at, LONGEST_SCALING)
                     && !entries.iter().any(is_later_work)
             }
             // Work that was only interrupted during its check is done, but leaves its tags.
@@ -285,7 +299,7 @@ fn remove_deleted(
 ) -> Vec<usize> {
     let mut finished_scale_downs = Vec::new();
     if operation.is_done() {
-        for id in &operation.deleted {
+        for id in operation.deleted.keys() {
             if let Some(scale_down) = draining.remove(id) {
                 finished_scale_downs.push(scale_down);
             }
@@ -318,8 +332,9 @@ pub fn summary(
                 }
                 action_row(action, name, None, style)
             }
+            HistoryEntry::Scaling(scaling) if has_failed(scaling, entries) => continue,
             HistoryEntry::Scaling(scaling) => scaling_row(scaling, entries, style),
-            HistoryEntry::Work(work) => work_row(work, style),
+            HistoryEntry::Work(work) => work_row(work, entries, style),
             HistoryEntry::Release(release) => release_row(release, style),
             _ => continue,
         };
@@ -339,7 +354,7 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
             HistoryEntry::Action(action, name, requester) => {
                 rows.push(action_row(action, name, requester.as_ref(), style));
             }
-            HistoryEntry::Work(work) => rows.push(work_row(work, style)),
+            HistoryEntry::Work(work) => rows.push(work_row(work, entries, style)),
             HistoryEntry::Scaling(scaling) => rows.push(scaling_row(scaling, entries, style)),
             HistoryEntry::Release(release) => rows.push(release_row(release, style)),
             HistoryEntry::Problem(event, name) => {
@@ -460,9 +475,13 @@ fn plain_row(at: Timestamp, texts: [&str; 5], style: Style) -> Vec<Cell> {
     row
 }
 
-/// The row names the droplets that are known from the scaling's actions.
+fn has_failed(scaling: &ScalingRecord, entries: &[HistoryEntry]) -> bool {
+    entries.iter().any(|it| matches!(it, HistoryEntry::Work(work) if work.is_failure_of(scaling)))
+}
+
+/// The row names the record's droplet, and those that are known from the scaling's actions.
 fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) -> Vec<Cell> {
-    let mut names = BTreeSet::new();
+    let mut names = BTreeSet::from_iter(scaling.droplet.as_deref());
     for entry in entries {
         if let HistoryEntry::Action(_, name, Some(requester)) = entry
             && requester.started_at == scaling.at
@@ -476,13 +495,32 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
         names = format!("{names} and {unnamed} more");
     }
 
-    let kind = if scaling.to > scaling.from { "up" } else { "down" };
+    let kind = if scaling.is_addition() { "up" } else { "down" };
     let counts = format!("{} → {} droplets", scaling.from, scaling.to);
-    let reason = scaling.reason.to_string();
+    let reason = scaling.describe_reason();
     plain_row(scaling.at, [kind, &names, &counts, &reason, &scaling.host], style)
 }
 
-fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
+/// Returns why the work was started, as far as the records say that.
+fn cause_of(work: &WorkRecord, entries: &[HistoryEntry]) -> String {
+    if work.task == Task::Recover {
+        return "an earlier operation is unfinished".to_owned();
+    }
+    if work.task != Task::Add {
+        return "requested by hand".to_owned();
+    }
+    for entry in entries {
+        if let HistoryEntry::Scaling(addition) = entry
+            && work.is_failure_of(addition)
+        {
+            let ScalingRecord { from, to, .. } = addition;
+            return format!("{from} → {to} was planned: {}", addition.describe_reason());
+        }
+    }
+    "no droplet was added".to_owned()
+}
+
+fn work_row(work: &WorkRecord, entries: &[HistoryEntry], style: Style) -> Vec<Cell> {
     // These are the words that the history file has for the same results.
     let (result, remark) = match work.end {
         None => (colored("unfinished", Ink::Warning), None),
@@ -497,12 +535,11 @@ fn work_row(work: &WorkRecord, style: Style) -> Vec<Cell> {
             (end_result(Some(outcome), Some(elapsed(work.at, end.at).as_secs_f64())), remark)
         }
     };
-    let cause = if work.task == Task::Recover {
-        "an earlier operation is unfinished"
-    } else {
-        "requested by hand"
+    let cause = cause_of(work, entries);
+    let reason = match remark {
+        Some(remark) => format!("{remark} ({cause})"),
+        None => cause,
     };
-    let reason = remark.map_or_else(|| cause.to_owned(), |it| format!("{it} ({cause})"));
 
     let kind = Kind::from(work.task).key();
     let mut row = plain_row(work.at, [kind, &work.names(), "", &reason, &work.host], style);

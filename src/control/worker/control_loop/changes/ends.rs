@@ -25,7 +25,8 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEve
         previous.findings().iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
     if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
         let text = "Autoscaling is no longer paused".to_owned();
-        events.push(EventKind::FindingResolved { droplet: None, text: text.into() }.into());
+        let kind = EventKind::FindingResolved { droplet: None, text: text.into() };
+        events.push(kind.about(Some(Topic::PauseEnd)));
     }
 
     for finding in previous.findings() {

@@ -123,7 +123,7 @@ impl Changes {
         }
         events.extend(self.notices.compare(evaluation));
         for event in &mut events {
-            event.tie_to(event.kind.droplet().and_then(|id| observation.member(id)), spec);
+            event.tie_to(event.kind.droplet().and_then(|id| observation.member(id)));
         }
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
@@ -184,7 +184,7 @@ impl Changes {
             member.is_draining() || was_surplus
         });
 
-        let mut events = describe_arrivals(added, has_released, spec);
+        let mut events = describe_arrivals(added, has_released);
         if !removed.is_empty() {
             let topic = if has_released { Topic::ReleaseStep } else { Topic::Removal };
             let kind = EventKind::removed_elsewhere(&ids(&removed), &names(&removed));
@@ -421,11 +421,10 @@ fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &Clu
 }
 
 /// Returns one event for the clones of each scale-up, and one for all other new droplets.
-fn describe_arrivals(added: Vec<Member>, has_released: bool, spec: &ClusterSpec) -> Vec<NewEvent> {
+fn describe_arrivals(added: Vec<Member>, has_released: bool) -> Vec<NewEvent> {
     let mut by_scaling = BTreeMap::<Option<Timestamp>, Vec<Member>>::new();
     for member in added {
-        let scaled_at = member.scaling_record(spec).map(|record| record.at);
-        by_scaling.entry(scaled_at).or_default().push(member);
+        by_scaling.entry(member.added_at()).or_default().push(member);
     }
 
     let mut events = Vec::new();

@@ -255,7 +255,7 @@ impl ClusterTask<'_> {
                 && let Some(seen) = self.state.observation()
             {
                 event.topic = Topic::of_recovery(seen, &self.state.spec);
-                event.tie_to(seen.next_to_recover().first().copied(), &self.state.spec);
+                event.tie_to(seen.next_to_recover().first().copied());
             }
             self.log(event);
         }
