@@ -49,7 +49,10 @@ impl CiJob<'_> {
         let mishap = errand.mishap;
 
         match errand.job {
-            Job::ScaleUp(count) => self.request(Change::Up(count), mishap).await,
+            Job::ScaleUp(count) => {
+                let addition = self.request(Change::Up(count), mishap);
+                self.breaking_new_clone(observation, mishap, addition).await;
+            }
             Job::ScaleDown => self.request(Change::Down(Selection::Count(1)), mishap).await,
             Job::DetachAndAttach => {
                 self.request(Change::Detach(clone.id), None).await;
@@ -184,6 +187,38 @@ impl CiJob<'_> {
                 }
                 self.note_fault(clone);
                 world.with(|world| world.set_unhealthy(clone.id.0, true));
+            }
+            pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = Box::pin(work) => {}
+            () = sabotage => {}
+        }
+    }
+
+    /// Breaks the application of the first clone that the work creates, if that is the mishap.
+    async fn breaking_new_clone(
+        &self,
+        before: &Observation,
+        mishap: Option<Mishap>,
+        work: impl Future<Output = ()>,
+    ) {
+        let world = self.stage.cloud.world();
+        let newest_id = before.members.iter().map(|it| it.droplet.id.0).max().unwrap();
+        let find_new_clone = || {
+            world.with(|it| {
+                it.droplets().find(|new| new.id > newest_id).map(|new| (new.id, new.name.clone()))
+            })
+        };
+        let sabotage = async {
+            while mishap == Some(Mishap::BrokenDroplet) {
+                sleep(SAMPLE_INTERVAL).await;
+                if let Some((droplet, name)) = find_new_clone() {
+                    self.truth.borrow_mut().faults.push(Fault { droplet, name, at: self.now() });
+                    world.with(|world| world.set_unhealthy(droplet, true));
+                    break;
+                }
             }
             pending::<()>().await;
         };

@@ -111,8 +111,7 @@ fn find_operations(row: &Row, truth: &Truth) -> Vec<usize> {
 
     let mut indices: Vec<usize> =
         row.claim.names.iter().filter_map(|it| nearest(Some(it))).collect();
-    // The row of a scaling may only name the droplet whose failure has caused it.
-    if indices.is_empty() && (row.claim.names.is_empty() || row.claim.counts.is_some()) {
+    if row.claim.names.is_empty() {
         indices.extend(nearest(None));
     }
     indices.sort_unstable();
@@ -162,16 +161,14 @@ fn check_row(
     if row.claim.position.is_some_and(|position| Some(position) != truth.position(operation)) {
         return Err((Law::TrueRow, "has the wrong position for"));
     }
-    // The record of a scaling only has the numbers of droplets. A decision counts those that serve.
-    if let Some((from, to)) = row.claim.counts {
-        if row.text.contains(&format!("→ {to} droplets"))
-            && from.abs_diff(to) > operation.droplets.len()
-        {
-            return Err((Law::TrueRow, "counts too many droplets for"));
-        }
-    } else if row.claim.names.is_empty()
-        && !row.claim.verb.is_some_and(|it| Verb::Replace.covers(it))
+    // The reason in the history file has the counts of the decision, which only counts serving droplets.
+    if let Some((from, to)) = row.claim.counts
+        && !row.text.contains(&format!("→ {to}: "))
+        && from.abs_diff(to) != operation.droplets.len()
     {
+        return Err((Law::TrueRow, "has the wrong number of droplets for"));
+    }
+    if row.claim.names.is_empty() {
         return Err((Law::SameRow, "lacks the droplet of"));
     }
     check_result(row, operation, truth)

@@ -40,7 +40,7 @@ pub enum Job {
 pub enum Mishap {
     /// Ctrl-C, this long after the start of the job's last command.
     Interruption(Duration),
-    /// The droplet does not come back from its reboot, or the command fails on it.
+    /// A new clone never serves, a droplet does not come back from its reboot, or the command fails on it.
     BrokenDroplet,
 }
 

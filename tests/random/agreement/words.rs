@@ -30,7 +30,7 @@ const STEMS: [(Verb, &str); 8] = [
     (Verb::TakeOut, r"\b(?:tak\w+|took) (?:\S+ ){0,2}out\b|no longer gets requests|^detach"),
     (Verb::PutBack, r"\bput\w* (?:\S+ ){0,2}back\b|(?:load balancer|gets requests) again|^attach"),
     (Verb::Remove, r"remov|delet|left the cluster|scal\w+[- ]down|^down\b"),
-    (Verb::Add, r"\badd(?:ed|ing)\b|joined the cluster|(?:is|are) serving|scal\w+[- ]up|^up\b"),
+    (Verb::Add, r"\badd(?:s|ed|ing)?\b|joined the cluster|(?:is|are) serving|scal\w+[- ]up|^up\b"),
 ];
 
 static VERBS: LazyLock<Vec<Regex>> =
@@ -96,12 +96,8 @@ impl Claim {
         };
         let counts = pair(&COUNTS);
         let direction = counts.map(|(from, to)| if to > from { Verb::Add } else { Verb::Remove });
-        // The reason in the row of a scaling can name a droplet that has failed. Its own follow a gap.
-        let is_scaling = COUNTS.find(text).is_some_and(|found| found.start() == 0);
-        let subject = match text.split_once("  ") {
-            Some((_, result)) if is_scaling => result,
-            _ => text,
-        };
+        // The reason of a scaling follows its counts, and can name a droplet that has failed.
+        let subject = COUNTS.find(text).map_or(text, |counts| &text[..counts.start()]);
         let hosts = [CI, BASTION, LAPTOP, SERVER, "DigitalOcean"];
         Self {
             verb: direction.or(Verb::find(STEPS.split(text).next().unwrap())),
@@ -162,6 +158,10 @@ pub fn event_rows(screen: &str, now: Timestamp) -> Vec<Row> {
         if INCIDENT.is_match(&row.text) {
             row.claim.verb = None;
         }
+        // What keeps autoscaling from acting is no operation, whichever droplets it names.
+        if row.text.starts_with("no change: ") {
+            continue;
+        }
         rows.push(row);
     }
     rows
@@ -176,6 +176,7 @@ pub fn history_rows(table: &str) -> Vec<Row> {
         let is_failure = cells.iter().any(|cell| cell.starts_with("failed"));
 
         let mut row = Row::new(format!("{time}Z").parse().unwrap(), &cells.join("  "), is_failure);
+        row.claim.names = names(cells[1]);
         row.claim.verb = match cells[0] {
             "create" => Some(Verb::Add),
             "destroy" | "shutdown" => Some(Verb::Remove),
@@ -210,7 +211,7 @@ fn different_wordings_of_one_operation_are_read_alike() {
         (Verb::Reboot, ["ci-7 is rebooting web003", "web003 was rebooted and is back (ci-7)"]),
         (Verb::TakeOut, ["ci-7 is taking web003 out", "ci-7 took web003 out"]),
         (Verb::PutBack, ["ci-7 is putting web003 back", "web003 was put back by ci-7"]),
-        (Verb::Add, ["ci-7 is adding web003", "3 → 4 droplets: web003 (ci-7)"]),
+        (Verb::Add, ["ci-7 is adding web003", "ci-7 adds web003 (3 → 4): web001 failed"]),
     ];
     for (verb, texts) in cases {
         for claim in texts.map(Claim::read) {
