@@ -3,6 +3,7 @@
 use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
+use super::series::with_settings;
 use super::{AMPLE_TIME, in_terminal, keys, quick, quick_config, run, type_into};
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
@@ -162,7 +163,7 @@ fn all_reboots_the_clones_and_then_the_base_droplet_with_only_one_outside_at_a_t
             && planned.to_string().contains("web002 is skipped: it is off"),
         "{planned}"
     );
-    let (code, document, err) = quick(&api, &["reboot", "--all", "--yes"]);
+    let (code, document, err) = with_settings(&api, "", &["reboot", "--all", "--yes"]);
     assert_eq!((code, &document["skipped"]), (0, &json!(["web004", "web002"])), "{document} {err}");
     assert_eq!(document["rebooted"], json!(["web001", "web003", "base"]));
     assert_eq!(rebooted(&api), ["web001", "web003", "base"]);
@@ -185,7 +186,7 @@ fn several_reboots_stop_at_the_first_that_fails() {
     };
     api.world.with(|world| world.inject(fault));
     let (code, document, err) =
-        quick(&api, &["reboot", "web003", "web003", "web001", "base", "--yes"]);
+        with_settings(&api, "", &["reboot", "web003", "web003", "web001", "base", "--yes"]);
     assert_eq!((code, &document["rebooted"]), (1, &json!(["web003"])), "{document} {err}");
     assert!(
         document["msg"]

@@ -15,7 +15,7 @@ use crate::simulated_api::Api;
 const HOLD: &str = "dropscale-series:";
 
 /// Runs the program with these settings of the cluster, and samples that follow each other quickly.
-fn with_settings(
+pub(super) fn with_settings(
     api: &Api,
     settings: &str,
     arguments: &[&str],
@@ -47,7 +47,7 @@ fn replace_adds_a_clone_and_then_removes_the_named_one() {
     );
     assert!(api.is_unchanged());
 
-    let (code, document, err) = quick(&api, &["replace", "web001", "--yes"]);
+    let (code, document, err) = with_settings(&api, "", &["replace", "web001", "--yes"]);
     assert_eq!((code, &document["msg"]), (0, &json!("web001 was replaced by web002")), "{err}");
     let kinds = [0, 1].map(|index| &document["operations"][index]["kind"]);
     assert_eq!(kinds, ["up", "down"]);
