@@ -170,7 +170,7 @@ impl CurrentWork<'_> {
 }
 
 impl Observation {
-    /// Returns all work that is going on: first that under the lock, and then what only waits.
+    /// Returns all work that is going on: first that under the lock, and last what waits for its next step.
     pub(crate) fn current_work(&self) -> Vec<CurrentWork<'_>> {
         let mut all = Vec::from_iter(self.lock().map(|lock| self.work_under(lock)));
         for (member, reservation) in self.live_reservations() {
@@ -189,6 +189,7 @@ impl Observation {
         {
             all.remove(0);
         }
+        all.sort_by_key(CurrentWork::is_between_steps);
         all
     }
 
@@ -341,6 +342,26 @@ impl Observation {
             Task::Command if !is_back => "running",
             Task::Attach | Task::Recover if !is_back => "joining",
             _ => "checking",
+        })
+    }
+
+    /// Returns true if planned work has kept requests from a droplet during its sample at this time.
+    /// Such a sample says nothing about how the droplet compares with the others.
+    pub(crate) fn was_worked_on(
+        &self,
+        member: &Member,
+        sample_at: Timestamp,
+        step: Duration,
+    ) -> bool {
+        self.work_records.iter().any(|record| {
+            let ended_at = match record.end {
+                Some(end) => end.at,
+                None if self.is_running(record) => self.at,
+                None => record.at,
+            };
+            elapsed(sample_at, record.at) < step
+                && sample_at <= ended_at
+                && record.droplets.contains(&member.droplet.id)
         })
     }
 

@@ -204,6 +204,10 @@ impl<'a> Signs<'a> {
 
     pub fn now(&self, member: &Member, metric: Metric) -> Option<f64> {
         let newest = self.samples(member, metric).last()?;
+        let Evidence { observation, policy, .. } = self.evidence;
+        if observation.was_worked_on(member, newest.at, policy.metrics_step) {
+            return None;
+        }
         self.evidence.is_fresh(newest.at).then_some(newest.value)
     }
 

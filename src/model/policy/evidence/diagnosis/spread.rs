@@ -270,9 +270,12 @@ impl<'a> Comparison<'a> {
         (comparison.droplets.len() >= 2).then_some(comparison)
     }
 
-    /// Returns a droplet's value, unless it may have booted during the step.
+    /// Returns a droplet's value, unless it may have booted or been out during the step.
     fn value(&self, member: &Member, at: Timestamp) -> Option<f64> {
-        if self.age(member, at) < self.evidence.policy.metrics_step * 2 {
+        let step = self.evidence.policy.metrics_step;
+        if self.age(member, at) < step * 2
+            || self.evidence.observation.was_worked_on(member, at, step)
+        {
             return None;
         }
         self.evidence.past.series(member.droplet.id, self.metric)?.at(at)
