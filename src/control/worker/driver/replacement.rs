@@ -117,10 +117,7 @@ impl Replacement {
     pub(crate) fn describe(&self, observation: Option<&Observation>) -> Message {
         let old = &self.droplet.name;
         if self.fate == Fate::RemovedByRival {
-            return format!(
-                "{old} was removed by another replacement, so this one changed nothing"
-            )
-            .into();
+            return format!("another command replaces {old}, so this one changed nothing").into();
         }
         if let Some(observation) = observation
             && self.has_lost_old_clone(observation)
