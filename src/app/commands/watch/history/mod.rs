@@ -33,7 +33,7 @@ use crate::control::recording::{
 use crate::control::scaling::Kind;
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, Task, WorkRecord, advise};
+use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, WorkRecord, advise};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
 use crate::simulator::SimulatedCloud;
@@ -376,15 +376,13 @@ fn merge(
         }
     }
     for scaling in ScalingRecord::join_extensions(&cloud.scalings) {
-        let kind = if scaling.is_addition() { Kind::Up } else { Kind::Down };
-        if !was_running(kind, scaling.at, &records) {
+        if !is_in_journal(&scaling, &records) {
             entries.push(HistoryEntry::Scaling(scaling));
         }
     }
     for work in cloud.work {
         let id = Some(work.nonce.to_string());
-        let is_own_addition = work.task == Task::Add && was_running(Kind::Up, work.at, &records);
-        if !is_own_addition && !records.iter().any(|record| record.operation == id) {
+        if !records.iter().any(|record| record.operation == id) {
             entries.push(HistoryEntry::Work(work));
         }
     }
@@ -421,9 +419,10 @@ fn recorded_names(records: &[Record], recording: &RecordedPeriod) -> Vec<(Drople
     names
 }
 
-/// Returns true if the journal has an operation of this kind that was running at that time.
-fn was_running(kind: Kind, at: Timestamp, records: &[Record]) -> bool {
-    let second = at.as_second();
+/// Returns true if a scale-up or scale-down of the journal was running at the time of a scaling.
+fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
+    let second = scaling.at.as_second();
+    let kind = if scaling.is_addition() { Kind::Up } else { Kind::Down };
     let steps = || records.iter().filter(|record| record.operation_kind() == Some(kind));
     let Some(previous) = steps().rfind(|record| record.at.as_second() <= second) else {
         return false;

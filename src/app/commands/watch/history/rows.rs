@@ -112,6 +112,9 @@ impl<'a> RecordedOperation<'a> {
         if self.phases.is_empty() {
             return self.last.outcome.as_deref() == Some("refused");
         }
+        if failed_additions(entries).any(|failure| self.has_given_up(failure)) {
+            return true;
+        }
         if !self.is_done() {
             return false;
         }
@@ -119,6 +122,21 @@ impl<'a> RecordedOperation<'a> {
             return entries.iter().any(|it| self.completes(it, entries));
         }
         entries.iter().any(|it| self.completes_removal(it))
+    }
+
+    /// Returns true for the scale-up whose failure this record reports.
+    fn has_started(&self, failure: &WorkRecord) -> bool {
+        let period = self.first.at.as_second()..=self.last.at.as_second();
+        self.is_kind(Kind::Up) && period.contains(&failure.at.as_second())
+    }
+
+    /// Returns true for a recovery that has only deleted the clones of this failed addition.
+    fn has_given_up(&self, failure: &WorkRecord) -> bool {
+        let is_given_up =
+            |id: &u64| self.deleted.contains_key(id) && failure.droplets.contains(&DropletId(*id));
+        self.is_kind(Kind::Recover)
+            && !self.phases.is_empty()
+            && self.phases.keys().all(is_given_up)
     }
 
     /// Returns true for another machine's removal of the clones that this recovery has deleted.
@@ -232,7 +250,9 @@ fn join_additions(operations: Vec<RecordedOperation<'_>>) -> Vec<RecordedOperati
         let has_handed_over = |earlier: &&mut RecordedOperation| {
             let is_open =
                 |id| earlier.phases.get(id).is_some_and(|it| json!(Phase::Cleanup) != *it);
-            earlier.is_kind(Kind::Up) && earlier.is_done() && operation.phases.keys().any(is_open)
+            // An addition that a limit has cut short is refused, and still hands its clones over.
+            let has_failed = earlier.last.outcome.as_deref().is_none_or(|it| it == "failed");
+            earlier.is_kind(Kind::Up) && !has_failed && operation.phases.keys().any(is_open)
         };
         let is_recovery =
             operation.is_kind(Kind::Recover) && operation.last.event == RecordKind::Ended;
@@ -321,7 +341,7 @@ pub fn summary(
     let mut rows = Vec::new();
     for operation in &operations {
         if !operation.is_covered_by(&releases) && !operation.is_bookkeeping(entries) {
-            rows.push((operation.first.at, operation_row(operation, style)));
+            rows.push((operation.first.at, operation_row(operation, entries, style)));
         }
     }
     for entry in entries {
@@ -332,8 +352,24 @@ pub fn summary(
                 }
                 action_row(action, name, None, style)
             }
-            HistoryEntry::Scaling(scaling) if has_failed(scaling, entries) => continue,
-            HistoryEntry::Scaling(scaling) => scaling_row(scaling, entries, style),
+            HistoryEntry::Scaling(scaling) => {
+                if failed_additions(entries).any(|failure| failure.is_failure_of(scaling)) {
+                    continue;
+                }
+                scaling_row(scaling, entries, style)
+            }
+            HistoryEntry::Work(failure) if failure.task == Task::Add => {
+                if operations.iter().any(|operation| operation.has_started(failure)) {
+                    continue;
+                }
+                let mut row = work_row(failure, entries, style);
+                if let Some(recovery) = operations.iter().find(|it| it.has_given_up(failure))
+                    && let Some(problem) = &recovery.last.text
+                {
+                    row[REASON_COLUMN] = plain(safe(problem, style));
+                }
+                row
+            }
             HistoryEntry::Work(work) => work_row(work, entries, style),
             HistoryEntry::Release(release) => release_row(release, style),
             _ => continue,
@@ -387,7 +423,11 @@ fn time(at: Timestamp) -> Cell {
     plain(format_time(at))
 }
 
-fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
+fn operation_row(
+    operation: &RecordedOperation,
+    entries: &[HistoryEntry],
+    style: Style,
+) -> Vec<Cell> {
     let RecordedOperation { first, last, ended_at, draining, .. } = *operation;
     // A scaling lasts until a later operation has finished its clones, or deleted its queue workers.
     let later_seconds = elapsed(last.at, ended_at).as_secs_f64();
@@ -396,6 +436,11 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     if let Some(undoing) = operation.undoing {
         end.outcome = Some("failed".to_owned());
         end.text.clone_from(&undoing.text);
+    } else if last.outcome.as_deref() != Some("failed")
+        && let Some(failure) = failed_additions(entries).find(|it| operation.has_started(it))
+    {
+        end.outcome = Some("failed".to_owned());
+        end.text = Some(format!("a recovery has given up {}", failure.names()));
     }
     let mut row = step(&end, style);
 
@@ -475,8 +520,11 @@ fn plain_row(at: Timestamp, texts: [&str; 5], style: Style) -> Vec<Cell> {
     row
 }
 
-fn has_failed(scaling: &ScalingRecord, entries: &[HistoryEntry]) -> bool {
-    entries.iter().any(|it| matches!(it, HistoryEntry::Work(work) if work.is_failure_of(scaling)))
+fn failed_additions(entries: &[HistoryEntry]) -> impl Iterator<Item = &WorkRecord> {
+    entries.iter().filter_map(|entry| match entry {
+        HistoryEntry::Work(work) if work.task == Task::Add => Some(work),
+        _ => None,
+    })
 }
 
 /// The row names the record's droplet, and those that are known from the scaling's actions.
