@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use regex::Regex;
 
 use super::run::Story;
@@ -32,7 +31,12 @@ static HAS_FAILED: LazyLock<Regex> =
     LazyLock::new(|| pattern("fail|interrupted|stopped|unfinished|did not"));
 
 /// Words about a change that has not started.
-static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| pattern("refused|cancelled|not started"));
+static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
+    pattern("refused|cancelled|not started|^Waiting|is not removed|^Nothing was|changed nothing")
+});
+/// Words about droplets that have been out for some time.
+static IS_OUT: LazyLock<Regex> =
+    LazyLock::new(|| pattern("although (?:it was|they were) taken out"));
 
 static IS_BOOKKEEPING: LazyLock<Regex> =
     LazyLock::new(|| pattern("not confirmed|(?:interrupted|earlier) operation"));
@@ -47,6 +51,12 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
     for row in story.rows.iter().filter(|row| row.at >= truth.samples[0].at) {
         let quote = format!("{} {:?}", row.at.strftime("%T"), row.text);
         if is_end_of_series(row, truth) {
+            continue;
+        }
+        if IS_OUT.is_match(&row.text) {
+            if !are_out(row, truth) {
+                report(Law::TrueRow, format!("{quote} names a droplet that is not out"));
+            }
             continue;
         }
         let indices = find_operations(row, truth);
@@ -85,6 +95,11 @@ fn is_end_of_series(row: &Row, truth: &Truth) -> bool {
     })
 }
 
+fn are_out(row: &Row, truth: &Truth) -> bool {
+    let period = row.at - REFRESH_DELAY..=row.at;
+    row.claim.names.iter().all(|name| truth.states(name, &period).iter().any(|it| !it.is_attached))
+}
+
 /// Returns true if the operation has changed a droplet. A recovery may be a detail of another row.
 fn needs_row(operation: &Operation, truth: &Truth) -> bool {
     let Some(verb) = operation.verb else { return false };
@@ -102,7 +117,7 @@ fn find_operations(row: &Row, truth: &Truth) -> Vec<usize> {
             let has_droplet = name.is_none_or(|name| operation.has_droplet(name));
             let is_near = row_period(operation, verb, truth).contains(&row.at);
             if has_verb && has_droplet && is_near {
-                let distance = distance(row.at, &operation.period());
+                let distance = distance(row, operation);
                 candidates.push((operation.verb.is_none(), distance, index));
             }
         }
@@ -132,12 +147,20 @@ fn row_period(operation: &Operation, verb: Verb, truth: &Truth) -> Period {
     };
     // An addition may leave it to a later operation to see its clones serve.
     let delay = if verb == Verb::Add { HEALTH_DELAY } else { REFRESH_DELAY };
-    start - PRECISION..=operation.ended_at + delay
+    start - PRECISION..=operation.given_up_at.unwrap_or(operation.ended_at) + delay
 }
 
-fn distance(at: Timestamp, period: &Period) -> i64 {
-    let second = at.as_second();
-    (period.start().as_second() - second).max(second - period.end().as_second() + 1).max(0)
+/// Returns the seconds between a row and an operation. The next one can start in the second of an end.
+fn distance(row: &Row, operation: &Operation) -> i64 {
+    let second = row.at.as_second();
+    let end = operation.given_up_at.unwrap_or(operation.ended_at).as_second();
+    if row.text.contains(" has ")
+        && row.claim.counts.is_none()
+        && row.text.starts_with(operation.process.host)
+    {
+        return (second - end).abs();
+    }
+    (operation.started_at.as_second() - second).max(second - end + 1).max(0)
 }
 
 type Problem = (Law, &'static str);
@@ -197,8 +220,10 @@ fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Pro
 fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
     let Some(verb) = operation.verb else { return Ok(()) };
     let period = operation.period();
-    let is_harmed =
-        operation.droplets.values().any(|name| truth.has_fault(name, operation.ended_at));
+    if operation.given_up_at.is_some() {
+        return if row.is_failure { Ok(()) } else { Err((Law::SameRow, "lacks the failure of")) };
+    }
+    let is_harmed = truth.is_harmed(operation);
     // A command leaves no trace in the simulator if its droplet was outside already.
     let was_outside = |id: &u64| {
         let mut states = truth.during(&period).iter().filter_map(|sample| sample.droplets.get(id));
@@ -221,7 +246,10 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
     if operation.ending == Some(Ending::Failed) && is_harmed && !is_called_failed {
         return Err((Law::SameRow, "lacks the failure of"));
     }
-    if is_done && !has_worked && !is_harmed {
+    // The samples can miss a droplet that was only out for a moment.
+    let moment = operation.started_at - PRECISION..=operation.started_at + PRECISION;
+    let is_brief = is_single_step && truth.is_overtaken(operation, &moment);
+    if is_done && !has_worked && !is_harmed && !is_brief {
         return Err((Law::TrueRow, "reports what the simulator has not seen:"));
     }
     Ok(())

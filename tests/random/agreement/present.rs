@@ -103,6 +103,10 @@ fn find_idle_status<'a>(
 ) -> Option<&'a (String, String)> {
     // A recovery tends to each of its droplets only for a part of its time.
     let verb = operation.verb?;
+    // A person can take a droplet out while a command waits for its check.
+    if truth.is_overtaken(operation, &(operation.started_at..=glance.at)) {
+        return None;
+    }
     glance.statuses.iter().find(|(name, status)| {
         // `status` has a further column for the health, which is judged by the law of planned work.
         let word = status.split(' ').next().unwrap();

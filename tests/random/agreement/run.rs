@@ -186,6 +186,7 @@ async fn run_history(stage: &Stage, programs: &[&Program]) -> Vec<Story> {
 fn complete(truth: &mut Truth, stage: &Stage, programs: &[&Program]) {
     truth.operations = programs.iter().flat_map(|program| program.operations()).collect();
     truth.operations.sort_by_key(|operation| operation.started_at);
+    truth.find_given_up_additions();
     stage.cloud.world().with(|world| {
         for action in world.all_actions().filter(|action| action.kind == "reboot") {
             let at = Timestamp::from_millisecond(action.started_at_ms).unwrap();

@@ -46,6 +46,8 @@ pub struct Operation {
     pub under_way_at: Timestamp,
     pub ended_at: Timestamp,
     pub ending: Option<Ending>,
+    /// When a recovery has deleted a clone of this addition again.
+    pub given_up_at: Option<Timestamp>,
 }
 
 impl Operation {
@@ -59,6 +61,7 @@ impl Operation {
             under_way_at: started_at,
             ended_at: started_at + Duration::from_secs(86_400),
             ending: None,
+            given_up_at: None,
         }
     }
 
@@ -176,6 +179,41 @@ impl Truth {
     /// Returns true if the day has harmed a droplet of this name, at any time before.
     pub fn has_fault(&self, name: &str, at: Timestamp) -> bool {
         self.faults.iter().any(|fault| fault.name == name && fault.at <= at)
+    }
+
+    /// Notes for each addition whether a recovery has deleted one of its clones before anybody has removed it.
+    pub fn find_given_up_additions(&mut self) {
+        for index in 0..self.operations.len() {
+            let addition = &self.operations[index];
+            let deletes = |id: &u64| {
+                let mut later =
+                    self.operations[index + 1..].iter().filter(|it| it.droplets.contains_key(id));
+                let end = later.find(|it| {
+                    it.verb == Some(Verb::Remove)
+                        || self.has_happened(Verb::Remove, *id, &it.period())
+                })?;
+                end.verb.is_none().then_some(end.ended_at)
+            };
+            if addition.verb == Some(Verb::Add) {
+                self.operations[index].given_up_at =
+                    addition.droplets.keys().filter_map(deletes).max();
+            }
+        }
+    }
+
+    /// Returns true if the day has harmed one of the operation's droplets by its end.
+    pub fn is_harmed(&self, operation: &Operation) -> bool {
+        let mut faults = self.faults.iter().filter(|fault| fault.at <= operation.ended_at);
+        faults.any(|fault| operation.droplets.contains_key(&fault.droplet))
+    }
+
+    /// Returns true if another operation has started on one of these droplets within a period.
+    pub fn is_overtaken(&self, operation: &Operation, period: &Period) -> bool {
+        self.operations.iter().any(|other| {
+            other.nonce != operation.nonce
+                && period.contains(&other.started_at)
+                && other.droplets.keys().any(|id| operation.droplets.contains_key(id))
+        })
     }
 
     pub fn sequence_of(&self, operation: &Operation) -> Option<&Sequence> {

@@ -43,7 +43,10 @@ static NEXT_MACHINE: LazyLock<Regex> =
     LazyLock::new(|| pattern(&format!("  (?:{CI}|{BASTION}|{SERVER}) ")));
 /// The start of the finer steps in a headline, which have verbs of their own.
 static STEPS: LazyLock<Regex> = LazyLock::new(|| pattern("  [✓●○] "));
-static INCIDENT: LazyLock<Regex> = LazyLock::new(|| pattern("^[^:]* for [0-9]+ minutes?"));
+static INCIDENT: LazyLock<Regex> =
+    LazyLock::new(|| pattern("^[^:]* for (?:at least )?[0-9]+ minutes?|^A [a-z-]+ failed"));
+/// The start of a sentence about what autoscaling does in general.
+static OUTLOOK: LazyLock<Regex> = LazyLock::new(|| pattern(r"\. Autoscaling "));
 static EVENT: LazyLock<Regex> =
     LazyLock::new(|| pattern("^│ ([0-9]{2}:[0-9]{2}:[0-9]{2}) (?:│ )?([✓·!✗▲▼]) ([^│┃]*)"));
 static TABLE_ROW: LazyLock<Regex> =
@@ -153,7 +156,8 @@ pub fn event_rows(screen: &str, now: Timestamp) -> Vec<Row> {
     let mut rows = Vec::new();
     for found in screen.lines().filter_map(|line| EVENT.captures(line)) {
         let at = format!("{}T{}Z", now.strftime("%F"), &found[1]).parse().unwrap();
-        let mut row = Row::new(at, &found[3], &found[2] == "✗");
+        let text = OUTLOOK.split(&found[3]).next().unwrap();
+        let mut row = Row::new(at, text, &found[2] == "✗");
         // The title of an incident only sums up the operations below it.
         if INCIDENT.is_match(&row.text) {
             row.claim.verb = None;
