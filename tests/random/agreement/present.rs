@@ -32,6 +32,9 @@ pub fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
         };
 
         for operation in truth.operations.iter().filter(|it| covers(it, &known_period(glance))) {
+            if has_lost_its_droplets(operation, glance, truth) {
+                continue;
+            }
             if let Err(lack) = check_headline(glance, operation, truth) {
                 report(Law::Headline, format!("lacks the {lack} of [{operation}]"));
             }
@@ -60,6 +63,13 @@ fn known_period(glance: &Glance) -> Period {
 fn covers(operation: &Operation, period: &Period) -> bool {
     // An operation deletes its tags shortly before its end.
     operation.under_way_at <= *period.start() && *period.end() + WRITE_TIME <= operation.ended_at
+}
+
+/// Returns true if somebody else has deleted the droplets, which the operation has yet to notice.
+fn has_lost_its_droplets(operation: &Operation, glance: &Glance, truth: &Truth) -> bool {
+    let period = operation.started_at..=glance.at;
+    truth.is_overtaken(operation, &period)
+        && operation.droplets.keys().all(|id| truth.has_happened(Verb::Remove, *id, &period))
 }
 
 /// Returns the parts of the headline, or the lines of `status`, that may be about running work.

@@ -101,9 +101,12 @@ impl Claim {
         let direction = counts.map(|(from, to)| if to > from { Verb::Add } else { Verb::Remove });
         // The reason of a scaling follows its counts, and can name a droplet that has failed.
         let subject = COUNTS.find(text).map_or(text, |counts| &text[..counts.start()]);
+        let statement = STEPS.split(text).next().unwrap();
+        // The reason of a failure follows a colon, and can have verbs of its own.
+        let deed = statement.split(": ").next().unwrap();
         let hosts = [CI, BASTION, LAPTOP, SERVER, "DigitalOcean"];
         Self {
-            verb: direction.or(Verb::find(STEPS.split(text).next().unwrap())),
+            verb: direction.or(Verb::find(deed)).or(Verb::find(statement)),
             names: names(subject),
             is_shortened: text.contains(" … web"),
             count: SEVERAL.captures(text).map(|found| found[1].parse().unwrap()),
