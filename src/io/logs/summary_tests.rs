@@ -333,3 +333,21 @@ fn further_records_about_a_request_hide_no_failure() {
         assert_eq!((total.requests, total.failed), (200, 40), "{steps}");
     }
 }
+
+#[test]
+fn a_few_records_with_a_known_name_for_the_status_do_not_stand_for_their_log() {
+    let request = r#"{"time":"@","method":"GET","path":"/cart","response_code":%s}"#;
+    let step = r#"{"time":"@","method":"GET","path":"/cart","action":"start"}"#;
+    for status in [200, 503] {
+        let named = format!(r#"{{"time":"@","method":"GET","path":"/cart","status":{status}}}"#);
+        let mut lines = vec![("app_log", request); 3];
+        lines.push(("app_log", &named));
+        let total = summarise_formats(&lines, 5, 500..600).total;
+        assert_eq!((total.requests, total.failed), (600, 120), "{status}");
+    }
+
+    let error = r#"{"time":"@","method":"GET","path":"/cart","status":503}"#;
+    let mut lines = vec![("app_log", step); 9];
+    lines.push(("app_log", error));
+    assert_eq!(summarise_formats(&lines, 5, 500..600).total.with_status, 0);
+}

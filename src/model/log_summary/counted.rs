@@ -156,20 +156,42 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
     droplets
 }
 
+/// The records of a log, by whether their status has one of the known names.
+#[derive(Default)]
+struct RecordKinds {
+    named: Counts,
+    others: Counts,
+}
+
+impl RecordKinds {
+    /// Returns true if the other records are the requests, and the named ones only add to a few.
+    fn are_others_requests(&self) -> bool {
+        self.others.with_status > self.named.with_status
+    }
+
+    /// Returns true if the named records are the requests. Without a success, they may be error messages.
+    fn are_named_requests(&self) -> bool {
+        let Self { named, others } = self;
+        let records = named.requests + others.requests;
+        named.with_status > named.failed + named.unanswered
+            && named.with_status as f64 >= MIN_SHARE_WITH_NAMED_STATUS * records as f64
+    }
+}
+
 /// Removes the further lines that an application writes for a request, besides that with its status.
 fn remove_messages(droplets: &mut [DropletLog]) {
-    let mut by_log = BTreeMap::<NameId, Counts>::new();
+    let mut by_log = BTreeMap::<NameId, RecordKinds>::new();
     for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
-        let outcome = if request.may_be_message { Outcome::Unknown } else { request.outcome };
-        by_log.entry(record.name(Field::Log)).or_default().count(outcome);
+        let kinds = by_log.entry(record.name(Field::Log)).or_default();
+        let counts = if request.may_be_message { &mut kinds.others } else { &mut kinds.named };
+        counts.count(request.outcome);
     }
-    by_log.retain(|_, log| {
-        log.with_status as f64 >= MIN_SHARE_WITH_NAMED_STATUS * log.requests as f64
-    });
 
     for droplet in droplets {
-        droplet.retain_requests(|record, request| {
-            !request.may_be_message || !by_log.contains_key(&record.name(Field::Log))
+        droplet.retain_requests(|record, request| match by_log.get(&record.name(Field::Log)) {
+            Some(kinds) if kinds.are_others_requests() => request.may_be_message,
+            Some(kinds) if kinds.are_named_requests() => !request.may_be_message,
+            _ => true,
         });
     }
 }
