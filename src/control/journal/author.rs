@@ -24,12 +24,17 @@ impl Author {
         let host = host_name().to_string();
         Self { user: Some(user), host: Some(host), pid: std::process::id(), run }
     }
+
+    /// Returns a text such as `ann@bastion`.
+    pub(crate) fn without_process(&self) -> String {
+        let user = self.user.as_deref().unwrap_or("?");
+        let host = self.host.as_deref().unwrap_or("?");
+        format!("{user}@{host}")
+    }
 }
 
 impl std::fmt::Display for Author {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let user = self.user.as_deref().unwrap_or("?");
-        let host = self.host.as_deref().unwrap_or("?");
-        write!(f, "{user}@{host}[{}]", self.pid)
+        write!(f, "{}[{}]", self.without_process(), self.pid)
     }
 }

@@ -27,8 +27,11 @@ pub fn or_unknown(text: Option<String>) -> Cell {
 /// The width below which the flexible column is never shortened.
 const MIN_WIDTH: usize = 8;
 
-/// The width that a wrapped column needs. Optional columns are left out to make room for it.
-const MIN_WRAPPED_WIDTH: usize = 40;
+/// The width that a column needs to stay in its row, if it may move below that.
+const MIN_WRAPPED_WIDTH: usize = 28;
+
+/// The space before a cell that has moved below its row.
+const INDENT: &str = "    ";
 
 /// The width of a column that is not shown.
 const LEFT_OUT: usize = 0;
@@ -46,6 +49,8 @@ pub struct TextTable {
     optional: &'static [&'static str],
     /// Whether the text of the flexible column continues in the next line instead.
     wraps: bool,
+    /// If the flexible column may move below its row, the column that is shortened after that.
+    shortened_last: Option<&'static str>,
     /// How many rows [`Self::render_new`] has returned.
     rendered: usize,
 }
@@ -58,6 +63,7 @@ impl TextTable {
             flexible: "",
             optional: &[],
             wraps: false,
+            shortened_last: None,
         }
     }
 
@@ -67,10 +73,16 @@ impl TextTable {
         Self { flexible, optional, ..self }
     }
 
-    /// Like [`Self::fitted`], but no text of the flexible column is lost.
+    /// Makes the text of a column continue in the next line.
     #[must_use]
-    pub fn wrapped(self, flexible: &'static str, optional: &'static [&'static str]) -> Self {
-        Self { wraps: true, ..self.fitted(flexible, optional) }
+    pub fn wrapped(self, flexible: &'static str) -> Self {
+        Self { flexible, wraps: true, ..self }
+    }
+
+    /// Moves the wrapped column below its row if it gets too narrow, and then shortens this one.
+    #[must_use]
+    pub fn or_stacked(self, shortened_last: &'static str) -> Self {
+        Self { shortened_last: Some(shortened_last), ..self }
     }
 
     #[must_use]
@@ -104,9 +116,19 @@ impl TextTable {
         }
 
         let mut text = String::new();
-        for row in &self.rows[first..] {
-            for cells in self.lines_of(row, &widths) {
-                text += &render_line(&cells, &widths, style);
+        let stacked = self.wrapped_column().filter(|column| widths[*column] == LEFT_OUT);
+        for (index, row) in self.rows.iter().enumerate().skip(first) {
+            let Some(column) = stacked else {
+                for cells in self.lines_of(row, &widths) {
+                    text += &render_line(&cells, &widths, style);
+                }
+                continue;
+            };
+
+            text += &render_line(row, &widths, style);
+            let is_title = index == 0;
+            if !is_title && let Some(cell) = row.get(column) {
+                text += &render_below(cell, style);
             }
         }
         text
@@ -142,18 +164,24 @@ impl TextTable {
 
     /// Makes the columns fit. First it leaves out optional ones, then it narrows the flexible one.
     fn fit(&self, widths: &mut [usize], limit: usize) {
-        let saved_by_wrapping = match self.wrapped_column() {
-            Some(column) => widths[column].saturating_sub(MIN_WRAPPED_WIDTH),
-            None => 0,
-        };
         for title in self.optional {
-            let is_too_wide = excess(widths, limit) > saved_by_wrapping;
-            if is_too_wide && let Some(column) = self.column(title) {
+            if excess(widths, limit) > 0
+                && let Some(column) = self.column(title)
+            {
                 widths[column] = LEFT_OUT;
             }
         }
 
-        if let Some(column) = self.column(self.flexible)
+        let mut narrowed = self.flexible;
+        if let Some(shortened_last) = self.shortened_last
+            && let Some(column) = self.wrapped_column()
+            && excess(widths, limit) > widths[column].saturating_sub(MIN_WRAPPED_WIDTH)
+        {
+            widths[column] = LEFT_OUT;
+            narrowed = shortened_last;
+        }
+
+        if let Some(column) = self.column(narrowed)
             && widths[column] > MIN_WIDTH
         {
             let available = widths[column].saturating_sub(excess(widths, limit));
@@ -187,6 +215,12 @@ fn render_line(cells: &[Cell], widths: &[usize], style: Style) -> String {
     format!("{}\n", line.trim_end())
 }
 
+fn render_below(cell: &Cell, style: Style) -> String {
+    let width = style.width.unwrap_or(usize::MAX).saturating_sub(INDENT.len()).max(MIN_WIDTH);
+    let lines = wrap_words(&cell.text, width).into_iter().filter(|line| !line.is_empty());
+    lines.map(|line| [INDENT, &style.paint(Ink::Faint, &line), "\n"].concat()).collect()
+}
+
 fn shorten(cell: &str, width: usize, style: Style) -> String {
     // Names differ at their end.
     let short = if cell.contains(' ') { fit(cell, width) } else { fit_name(cell, width) };
@@ -211,5 +245,20 @@ mod tests {
         assert_eq!(render(Some(20)), "DROPLET  REASON\nweb-001  CPU 81%, t…\n");
         let ascii = table.render(Style { width: Some(20), ascii: true, ..Style::default() });
         assert_eq!(ascii, "DROPLET  REASON\nweb-001  CPU 81%, t~\n");
+    }
+
+    #[test]
+    fn a_stacked_table_keeps_every_column_at_any_width() {
+        let reason = "visitors suffered at more requests than were known to be fine";
+        let table = TextTable::new(&["DROPLET", "REASON", "BY"]);
+        let mut table = table.wrapped("REASON").or_stacked("DROPLET");
+        table.row(["web001, web002, web003", reason, "ann@bastion"].map(plain).to_vec());
+        for width in 21..120 {
+            let text = table.render(Style { width: Some(width), ..Style::default() });
+            assert!(text.lines().all(|line| line.width() <= width), "{text}");
+            assert!(text.contains("ann@bastion") && text.contains("web"), "{text}");
+            let words: Vec<&str> = text.split_whitespace().collect();
+            assert!(reason.split(' ').all(|word| words.contains(&word)), "{text}");
+        }
     }
 }

@@ -282,7 +282,7 @@ impl SummaryOutput {
         let spans_days = self.summary.period.length().as_secs() >= 24 * 3600;
         let time_format = if spans_days { "%F %R" } else { "%T" };
         let mut table =
-            TextTable::new(&["COUNT", "SINCE", "ON", "PROGRAM", "ERROR"]).wrapped("ERROR", &[]);
+            TextTable::new(&["COUNT", "SINCE", "ON", "PROGRAM", "ERROR"]).wrapped("ERROR");
         for error in self.summary.errors.iter().take(limit) {
             let since = match error.started_at {
                 Some(at) => at.strftime(time_format).to_string(),

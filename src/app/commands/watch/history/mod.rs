@@ -257,7 +257,7 @@ impl HistoryPrinter {
     fn new(args: &HistoryArgs, cloud: &CloudHistory, console: Console) -> Self {
         let table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]);
         Self {
-            table: table.wrapped("REASON", &["BY"]),
+            table: table.wrapped("REASON").or_stacked("DROPLET"),
             is_detailed: args.details || args.follow,
             existing: cloud.droplets.as_ref().map(|names| names.keys().map(|id| id.0).collect()),
             console,

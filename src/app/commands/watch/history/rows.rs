@@ -31,6 +31,7 @@ const UNCHECKED: &str = "its check was not awaited";
 
 const RESULT_COLUMN: usize = 3;
 const REASON_COLUMN: usize = 4;
+const BY_COLUMN: usize = 5;
 
 struct RecordedOperation<'a> {
     first: &'a Record,
@@ -443,6 +444,8 @@ fn operation_row(
         end.text = Some(format!("a recovery has given up {}", failure.names()));
     }
     let mut row = step(&end, style);
+    // The ID of the process only helps to tell steps apart.
+    row[BY_COLUMN] = plain(safe(&last.who.without_process(), style));
 
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
@@ -615,6 +618,9 @@ fn action_row(
             format!("done after {}", format_duration(elapsed(action.started_at, end)))
         }
     };
-    let by = requester.map_or("DigitalOcean", |requester| &requester.host);
-    plain_row(action.started_at, [&action.kind, name, &result, "", by], style)
+    let (reason, by) = match requester {
+        Some(requester) => ("a step at DigitalOcean", requester.host.as_str()),
+        None => ("", "DigitalOcean"),
+    };
+    plain_row(action.started_at, [&action.kind, name, &result, reason, by], style)
 }
