@@ -59,7 +59,7 @@ pub fn events() -> Vec<Example> {
             droplets: vec![DropletId(2), DropletId(3)],
             names: s("web002, web003"),
         },
-        EventKind::Scaled(ScalingRecord { droplet: Some(s("web006")), ..record.clone() }),
+        EventKind::Scaled(record.clone().with_droplets(&["web006"])),
         EventKind::Scaled(record),
         EventKind::Worked { record: work("1780000060-done"), is_running: false, planned: None },
         EventKind::Worked { record: work("1780000060-refused"), is_running: false, planned: None },

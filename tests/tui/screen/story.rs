@@ -186,7 +186,7 @@ async fn an_interface_that_opens_during_an_addition_lists_no_loss() {
         let rows = rows(&machines.screen(&late));
         assert_eq!(
             texts(&rows),
-            ["▲ ci-7 adds web004 and 2 more (4 → 7): requested by hand"],
+            ["▲ ci-7 adds web004, web005, web006 (4 → 7): requested by hand"],
             "after {seconds}s"
         );
     }
@@ -200,7 +200,10 @@ async fn clones_that_are_confirmed_late_are_one_row() {
     let rows = machines.common_rows().await;
     assert_eq!(
         texts(&rows),
-        ["▲ 0 → 4 droplets serving", "▲ ci-7 adds web004 and 2 more (4 → 7): requested by hand"]
+        [
+            "▲ 0 → 4 droplets serving",
+            "▲ ci-7 adds web004, web005, web006 (4 → 7): requested by hand"
+        ]
     );
 
     let mut screen = machines.screen(&machines.actor);

@@ -42,15 +42,15 @@ impl Run {
             Some(first) => Some(LargerChange::Addition(first.at)),
             None => self.steering.replaced.clone().map(LargerChange::Replacement),
         };
-        let removed = plan.existing().first().map(|clone| &clone.name);
-        let droplet = plan.new_names().first().or(removed).cloned();
+        let removed = plan.existing().iter().map(|clone| &clone.name);
+        let names: Vec<&str> = plan.new_names().iter().chain(removed).map(String::as_str).collect();
 
         let count_before =
             observation.members.iter().filter(|member| !member.is_draining()).count();
         let counts = (count_before, plan.count_after);
         let record =
             ScalingRecord::new(self.cloud.clock().now(), counts, motive.into(), &self.host);
-        let record = ScalingRecord { droplet, part_of, ..record };
+        let record = ScalingRecord { part_of, ..record }.with_droplets(&names);
         self.scaling_record.get_or_init(|| record.clone());
         record.tag(&self.spec.clone_prefix)
     }

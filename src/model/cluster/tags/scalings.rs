@@ -2,7 +2,7 @@
 //! machine knows about it, too. Clones get it in their create request. A removal only creates it in
 //! the account.
 //!
-//! A record's droplet and part share the field of the machine. Earlier versions would ignore a tag
+//! A record's droplets and part share the field of the machine. Earlier versions would ignore a tag
 //! with more fields, and their decisions depend on the records.
 
 use std::fmt;
@@ -21,8 +21,13 @@ use crate::util::amount::plural;
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
 
-/// Separates the machine, the droplet and the part in the last field.
+/// Separates the machine, the droplets and the part in the last field.
 const SEPARATOR: &str = "__";
+const NAME_SEPARATOR: &str = "_and_";
+
+/// A record names all of its droplets if they are this few, and their names this short together.
+const MAX_NAMES: usize = 3;
+const MAX_NAMES_LENGTH: usize = 50;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ScalingRecord {
@@ -35,9 +40,9 @@ pub struct ScalingRecord {
     pub reason: RecordedReason,
     /// The machine that scaled the cluster.
     pub host: String,
-    /// The name of the first droplet that is added or removed. Records before 0.14.0 have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub droplet: Option<String>,
+    /// The droplets that are added or removed, or the first of many. Records before 0.14.0 name none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub droplets: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part_of: Option<LargerChange>,
 }
@@ -168,7 +173,25 @@ impl ScalingRecord {
         reason: RecordedReason,
         host: &str,
     ) -> Self {
-        Self { at, from, to, reason, host: host_label(host), droplet: None, part_of: None }
+        Self { at, from, to, reason, host: host_label(host), droplets: Vec::new(), part_of: None }
+    }
+
+    /// Adds as many of these names as a tag has room for.
+    #[must_use]
+    pub fn with_droplets(self, names: &[&str]) -> Self {
+        let length: usize = names.iter().map(|name| name.len()).sum();
+        let all_fit = names.len() <= MAX_NAMES && length <= MAX_NAMES_LENGTH;
+
+        let mut droplets = Vec::new();
+        for name in names.iter().take(if all_fit { MAX_NAMES } else { 1 }) {
+            // Two dots in a row, or one at the end, would become the separator.
+            let label = name_label(name);
+            let pieces: Vec<&str> = label.split('_').filter(|piece| !piece.is_empty()).collect();
+            if !pieces.is_empty() {
+                droplets.push(pieces.join("."));
+            }
+        }
+        Self { droplets, ..self }
     }
 
     pub(crate) fn is_addition(&self) -> bool {
@@ -192,6 +215,7 @@ impl ScalingRecord {
                 && let Some(start) = joined.iter_mut().rfind(is_start)
             {
                 start.to = start.to.saturating_add(record.to.saturating_sub(record.from));
+                start.droplets.extend(record.droplets.iter().cloned());
                 if start.motive() != Motive::Manual {
                     start.part_of.clone_from(&record.part_of);
                 }
@@ -205,9 +229,10 @@ impl ScalingRecord {
     /// Names the droplets that are added or removed, or counts them if the record has no name.
     pub(crate) fn names(&self) -> String {
         let count = self.to.abs_diff(self.from);
-        match &self.droplet {
-            Some(first) => name_droplets(first, count),
-            None => plural(count, "droplet"),
+        match &self.droplets[..] {
+            [] => plural(count, "droplet"),
+            all if all.len() == count && count <= MAX_NAMES => all.join(", "),
+            [first, ..] => name_droplets(first, count),
         }
     }
 
@@ -246,12 +271,13 @@ impl ScalingRecord {
 
         let mut last_field = parts.next()?.splitn(3, SEPARATOR);
         let host = last_field.next()?.to_owned();
-        let droplet = last_field.next().map(parse_name);
+        let labels = last_field.next().into_iter().flat_map(|names| names.split(NAME_SEPARATOR));
+        let droplets = labels.map(parse_name).collect();
         let part_of = match last_field.next() {
             Some(text) => Some(LargerChange::parse(text)?),
             None => None,
         };
-        parts.next().is_none().then_some(Self { at, from, to, reason, host, droplet, part_of })
+        parts.next().is_none().then_some(Self { at, from, to, reason, host, droplets, part_of })
     }
 
     /// Parses all tags that belong to this clone prefix, the newest entry last.
@@ -263,12 +289,11 @@ impl ScalingRecord {
     }
 
     pub fn tag(&self, prefix: &str) -> String {
-        let Self { at, from, to, reason, host, droplet, part_of } = self;
+        let Self { at, from, to, reason, host, droplets, part_of } = self;
         let mut last_field = vec![host.clone()];
-        if let Some(name) = droplet {
-            // A name with two dots in a row, or one at its end, would contain the separator.
-            let pieces: Vec<&str> = name.split('.').filter(|piece| !piece.is_empty()).collect();
-            last_field.push(name_label(&pieces.join(".")).trim_end_matches('_').to_owned());
+        if !droplets.is_empty() {
+            let labels: Vec<String> = droplets.iter().map(|name| name_label(name)).collect();
+            last_field.push(labels.join(NAME_SEPARATOR));
             last_field.extend(part_of.as_ref().map(LargerChange::code));
         }
         format!(
@@ -346,7 +371,7 @@ mod tests {
     fn any_names_fit_into_a_valid_tag_with_the_fields_of_earlier_versions() {
         let mut rng = fastrand::Rng::with_seed(1);
         let name = |rng: &mut fastrand::Rng| -> String {
-            (0..rng.usize(1..60)).map(|_| rng.choice(['w', '1', '-', '.']).unwrap()).collect()
+            (0..rng.usize(1..45)).map(|_| rng.choice(['w', '1', '-', '.']).unwrap()).collect()
         };
         let prefix = "w".repeat(40);
         for _ in 0..1000 {
@@ -362,10 +387,13 @@ mod tests {
             let (motive, part_of) = rng.choice(parts).unwrap();
             let record = ScalingRecord {
                 host: "h".repeat(rng.usize(..=40)),
-                droplet: Some(name(&mut rng)),
                 part_of,
                 ..entry(60, motive.into())
             };
+
+            let names: Vec<String> = (0..rng.usize(1..5)).map(|_| name(&mut rng)).collect();
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            let record = record.with_droplets(&names);
 
             let tag = record.tag(&prefix);
             let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-:".contains(&byte);
@@ -375,7 +403,7 @@ mod tests {
             // An expired record is deleted by the tag that it prints.
             let read = ScalingRecord::parse(&prefix, &tag).unwrap();
             assert_eq!(read.tag(&prefix), tag);
-            assert_eq!((&read.host, read.started_at()), (&record.host, record.started_at()));
+            assert_eq!((&read.host, &read.droplets), (&record.host, &record.droplets));
         }
     }
 

@@ -576,10 +576,10 @@ const RECORDS: &[TagKind] = &[
     TagKind {
         start: SCALING_RECORD,
         scope: TagScope::Prefix,
-        fields: "<time>:<from>:<to>:<reason>:<host>__<name>__<part>",
+        fields: "<time>:<from>:<to>:<reason>:<host>__<names>__<part>",
         read: |fields| ScalingRecord::from_fields(fields).map(TagValue::ScalingRecord),
         carrier: Carrier::Clone,
-        meaning: "A scaling record, with the name of its first droplet. Only the steps of `replace` \
+        meaning: "A scaling record, with the names of up to three droplets. Only the steps of `replace` \
                   and the extension of an addition have a part. A removal's record is on no droplet",
         end: "after a week, or 100 newer ones",
         removers: &[Remover::Undo],

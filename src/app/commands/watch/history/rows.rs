@@ -144,7 +144,7 @@ impl<'a> RecordedOperation<'a> {
     fn completes_removal(&self, entry: &HistoryEntry) -> bool {
         let HistoryEntry::Scaling(removal) = entry else { return false };
         let is_deleted = |name: &String| self.deleted.values().any(|it| *it == Some(name));
-        removal.droplet.as_ref().is_some_and(is_deleted)
+        removal.droplets.iter().any(is_deleted)
             && self.phases.len() <= removal.from.saturating_sub(removal.to)
             && removal.at <= self.first.at
             && elapsed(removal.at, self.first.at) <= LONGEST_SCALING
@@ -530,9 +530,13 @@ fn failed_additions(entries: &[HistoryEntry]) -> impl Iterator<Item = &WorkRecor
     })
 }
 
-/// The row names the record's droplet, and those that are known from the scaling's actions.
-fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) -> Vec<Cell> {
-    let mut names = BTreeSet::from_iter(scaling.droplet.as_deref());
+/// Names the droplets of a scaling. For a record without names, those are known from its actions.
+fn name_scaled_droplets(scaling: &ScalingRecord, entries: &[HistoryEntry]) -> String {
+    if !scaling.droplets.is_empty() {
+        return fit_names(&scaling.names());
+    }
+
+    let mut names = BTreeSet::new();
     for entry in entries {
         if let HistoryEntry::Action(_, name, Some(requester)) = entry
             && requester.started_at == scaling.at
@@ -545,7 +549,11 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
     if !names.is_empty() && unnamed > 0 {
         names = format!("{names} and {unnamed} more");
     }
+    names
+}
 
+fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) -> Vec<Cell> {
+    let names = name_scaled_droplets(scaling, entries);
     let kind = if scaling.is_addition() { "up" } else { "down" };
     let counts = format!("{} → {} droplets", scaling.from, scaling.to);
     let reason = scaling.describe_reason();
