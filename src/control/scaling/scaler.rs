@@ -177,6 +177,7 @@ impl Scaler {
             scaling_record: OnceLock::new(),
             resumed_additions: OnceLock::new(),
             started_work: OnceLock::new(),
+            changed_setting: OnceLock::new(),
             firewall_remark: OnceCell::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
@@ -225,7 +226,7 @@ impl Scaler {
         }
         let is_without_effect = has_changed_nothing && matches!(outcome, Outcome::Refused(_));
         if !is_without_effect {
-            self.unless_stopped(Box::pin(run.record_failed_additions())).await;
+            self.unless_stopped(Box::pin(run.record_results())).await;
         }
 
         OperationEnd {

@@ -118,6 +118,6 @@ pub(crate) use tags::tag::{
 };
 pub(crate) use tags::take_out::TakeOut;
 pub(crate) use tags::waiting::{Urgency, WaitingPerson};
-pub use tags::work::{SeriesPosition, Task, WorkEnd, WorkRecord, WorkResult};
+pub use tags::work::{SeriesPosition, SettingTerms, Task, WorkEnd, WorkRecord, WorkResult};
 pub use time::{Reading, elapsed};
 pub(crate) use verb::Verb;

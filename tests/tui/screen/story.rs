@@ -313,7 +313,7 @@ async fn an_addition_that_a_recovery_finishes_has_not_failed() {
 #[tokio::test(start_paused = true)]
 async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
     let machines = Machines::start(cluster(2, "")).await;
-    let at = Timestamp::from_second(EPOCH).unwrap();
+    let at = Timestamp::from_second(EPOCH).unwrap() + MINUTE / 2;
     let until = at + MINUTE * 60;
     let changes = [
         Change::Pause(Some(Pause { until })),
@@ -326,9 +326,9 @@ async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
     }
 
     let expected = [
-        "✓ ci-7 has paused autoscaling",
+        "✓ ci-7 has paused autoscaling for 1h",
         "✓ ci-7 has resumed autoscaling",
-        "✓ ci-7 has set temporary limits",
+        "✓ ci-7 has set temporary limits for 59m (min 2, max 4)",
         "✓ ci-7 has ended the temporary limits",
     ];
     assert_eq!(texts(&machines.common_rows().await), expected);
@@ -336,6 +336,20 @@ async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
         let kinds: Vec<_> = rows.iter().map(|row| &row[0]).collect();
         assert_eq!(kinds, ["pause", "resume", "limits", "limits"], "{rows:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_has_succeeded_although_the_wait_for_its_record_is_interrupted() {
+    let bench = cluster(2, "");
+    bench.world.with(|world| {
+        world.inject(|call| {
+            if call.path.contains("dropscale-work:") { ApiFault::Hangs } else { ApiFault::None }
+        });
+    });
+    let until = Timestamp::from_second(EPOCH).unwrap() + MINUTE * 60;
+    let pause = Operation::requested(Change::Pause(Some(Pause { until })));
+    let state = bench.controller().run(pause, Arc::new(|_| {}), sleep(SECOND * 2)).await;
+    assert!(state.outcome.as_ref().unwrap().is_done(), "{state:?}");
 }
 
 #[tokio::test(start_paused = true)]

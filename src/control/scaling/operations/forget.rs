@@ -45,7 +45,7 @@ impl Run {
             let tag = limit.tag(prefix);
             work.change(|| self.cloud.delete_tag(&tag)).await?;
         }
-        self.record_setting(Task::ForgetLimit, &observation).await;
+        self.note_setting(Task::ForgetLimit, None);
 
         Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
     }

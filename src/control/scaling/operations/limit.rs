@@ -6,7 +6,9 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError, Resul
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, Cloud};
-use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, Task, TemporaryLimits};
+use crate::model::cluster::{
+    MAX_MEMBERS_BY_ID, Membership, Observation, SettingTerms, Task, TemporaryLimits,
+};
 use crate::model::policy::{Limits, Refusal};
 use crate::util::amount::plural;
 
@@ -120,10 +122,10 @@ impl Run {
             work.change(|| self.cloud.delete_tag(tag)).await?;
         }
 
-        if limits.is_some() {
-            self.record_setting(Task::SetLimits, &observation).await;
+        if let Some(TemporaryLimits { until, min, max, .. }) = limits {
+            self.note_setting(Task::SetLimits, Some(SettingTerms { until, min, max }));
         } else if !old_tags.is_empty() {
-            self.record_setting(Task::EndLimits, &observation).await;
+            self.note_setting(Task::EndLimits, None);
         }
 
         Ok(vec![work.end(Ok(self.describe_limits(limits, &observation)))])

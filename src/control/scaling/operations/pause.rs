@@ -5,7 +5,7 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, Cloud};
-use crate::model::cluster::{Observation, Pause, Task};
+use crate::model::cluster::{Observation, Pause, SettingTerms, Task};
 use crate::model::policy::{Refusal, Warnings};
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
@@ -87,10 +87,10 @@ impl Run {
             work.change(|| self.cloud.delete_tag(tag)).await?;
         }
 
-        if pause.is_some() {
-            self.record_setting(Task::Pause, &observation).await;
+        if let Some(Pause { until }) = pause {
+            self.note_setting(Task::Pause, Some(SettingTerms { until, min: 0, max: 0 }));
         } else if !old_tags.is_empty() {
-            self.record_setting(Task::Resume, &observation).await;
+            self.note_setting(Task::Resume, None);
         }
 
         let text = match pause {

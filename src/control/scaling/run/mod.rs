@@ -42,7 +42,7 @@ use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Message, Nonce,
-    Observation, OperationTag, Reservation, ScalingRecord,
+    Observation, OperationTag, Reservation, ScalingRecord, WorkRecord,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -126,6 +126,7 @@ pub struct Run {
     /// The records of the additions that a recovery continues, by clone.
     pub resumed_additions: OnceLock<BTreeMap<DropletId, ScalingRecord>>,
     pub started_work: OnceLock<StartedWork>,
+    pub changed_setting: OnceLock<WorkRecord>,
     /// Set once the operation has tried to extend the firewalls to clones. It holds the remark
     /// about a failure.
     pub firewall_remark: OnceCell<Option<String>>,

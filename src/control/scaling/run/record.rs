@@ -13,13 +13,13 @@ use super::{Run, lock};
 use crate::control::scaling::{CloneProgress, Kind, Outcome, Phase, Plan};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
-    DropletId, LargerChange, Member, Motive, Observation, ScalingRecord, Task, WorkEnd, WorkRecord,
-    WorkResult,
+    DropletId, LargerChange, Member, Motive, Observation, ScalingRecord, SettingTerms, Task,
+    WorkEnd, WorkRecord, WorkResult,
 };
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the record of its start may delay a change that ends an outage.
+/// How long a record may delay a change that ends an outage, or the end of a pause or a failure.
 const URGENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The record of a running operation.
@@ -74,6 +74,7 @@ impl Run {
             droplets,
             name: first.droplet.name.clone(),
             position: self.steering.position.clone(),
+            terms: None,
             end: None,
             host: self.host.to_string(),
         };
@@ -148,26 +149,28 @@ impl Run {
         .await;
     }
 
-    /// Records that a pause or limits have been changed. That takes a moment, so the start has no record.
-    pub async fn record_setting(&self, task: Task, observation: &Observation) {
-        let now = self.cloud.clock().now();
-        let record = WorkRecord {
+    /// Notes that a pause or limits have been changed. That takes a moment, so only the end has a record.
+    pub fn note_setting(&self, task: Task, terms: Option<SettingTerms>) {
+        let end = WorkEnd { at: self.cloud.clock().now(), result: WorkResult::Done };
+        self.changed_setting.get_or_init(|| WorkRecord {
             at: lock(&self.state).started_at,
             nonce: self.nonce.clone(),
             task,
             droplets: Vec::new(),
             name: String::new(),
             position: None,
-            end: Some(WorkEnd { at: now, result: WorkResult::Done }),
+            terms,
+            end: Some(end),
             host: self.host.to_string(),
-        };
-        self.record_result(&record, observation).await;
+        });
     }
 
-    /// Records the new clones that were never created, or were deleted again. Any other failure is
-    /// not final, because a recovery can still finish the clone.
-    pub async fn record_failed_additions(&self) {
-        for record in self.failed_additions() {
+    /// Records a changed setting, and the new clones that were never created or were deleted again.
+    /// Any other failure of a scaling is not final, because a recovery can still finish it.
+    pub async fn record_results(&self) {
+        let mut records = self.failed_additions();
+        records.extend(self.changed_setting.get().cloned());
+        for record in records {
             if let Some(observation) = self.last_observation().await {
                 self.record_result(&record, &observation).await;
             }
@@ -209,7 +212,7 @@ impl Run {
     /// Makes this the only record of ended work on the base droplet.
     async fn record_result(&self, record: &WorkRecord, observation: &Observation) {
         let Some(base) = observation.base_member() else { return };
-        self.try_recording(WRITE_TIMEOUT, async {
+        self.try_recording(URGENT_TIMEOUT, async {
             self.add_record(record, base.droplet.id).await?;
             for tag in self.ended_work_tags(base, observation) {
                 self.cloud.client().untag_droplet(&tag, base.droplet.id).await?;

@@ -16,7 +16,7 @@ mod detail_schedule;
 pub mod event;
 pub mod expected;
 pub mod outage;
-mod records;
+pub mod records;
 pub mod review;
 pub mod shared_cache;
 pub mod start;

@@ -8,9 +8,11 @@ use std::time::Duration;
 use super::event::{Event, EventKind, MAX_LAG};
 use super::state::ClusterState;
 use crate::model::cluster::{
-    ReleaseKind, Sample, ScalingRecord, WorkRecord, WorkResult, elapsed, format_duration,
+    ReleaseKind, Sample, ScalingRecord, SettingTerms, Task, WorkRecord, WorkResult, elapsed,
+    format_duration,
 };
 use crate::model::findings::Level;
+use crate::model::policy::Limits;
 use crate::model::release::PastRelease;
 
 /// A record explains the changes in the number of droplets within this time.
@@ -88,13 +90,28 @@ pub(super) fn describe_scaling(record: &ScalingRecord) -> String {
     format!("{host} {verb} {} ({from} → {to}): {}", record.names(), record.describe_reason())
 }
 
+/// Names the pause or the limits that a record is about, such as `autoscaling for 2h`.
+pub(crate) fn name_setting(record: &WorkRecord) -> Option<String> {
+    let setting = record.task.setting()?;
+    let Some(SettingTerms { until, min, max }) = record.terms else {
+        return Some(setting.to_owned());
+    };
+    // The end was chosen a moment before the operation started.
+    let minutes = (elapsed(record.at, until).as_secs() + 30) / 60;
+    let period = format_duration(Duration::from_secs(minutes.max(1) * 60));
+    if record.task == Task::SetLimits {
+        return Some(format!("{setting} for {period} ({})", Limits { min, max }));
+    }
+    Some(format!("{setting} for {period}"))
+}
+
 pub(super) fn describe_work(
     record: &WorkRecord,
     is_running: bool,
     planned: Option<(usize, usize)>,
 ) -> String {
     let verb = record.task.verb();
-    let names = record.task.setting().map_or_else(|| record.names(), str::to_owned);
+    let names = name_setting(record).unwrap_or_else(|| record.names());
     let deed = match record.end.map(|end| end.result) {
         Some(WorkResult::Done) => format!("has {}", verb.perfect(&names)),
         Some(WorkResult::Unchecked) => {

@@ -34,6 +34,7 @@ pub struct WorkRecord {
     /// The name of the first droplet, which may be gone when the record is read.
     pub name: String,
     pub position: Option<SeriesPosition>,
+    pub terms: Option<SettingTerms>,
     /// `None` while the operation runs, and after it was killed.
     pub end: Option<WorkEnd>,
     pub host: String,
@@ -60,6 +61,15 @@ pub enum Task {
     SetLimits,
     EndLimits,
     ForgetLimit,
+}
+
+/// What a pause or temporary limits were set to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct SettingTerms {
+    pub until: Timestamp,
+    /// The limits, with 0 for one that follows the schedule. A pause has neither.
+    pub min: usize,
+    pub max: usize,
 }
 
 /// The place of an operation in a series.
@@ -184,6 +194,21 @@ impl WorkEnd {
     }
 }
 
+impl SettingTerms {
+    fn parse(text: &str) -> Option<Self> {
+        let [until, min, max] = text.split('-').collect::<Vec<_>>()[..] else { return None };
+        Some(Self {
+            until: parse_unix_seconds(until)?,
+            min: min.parse().ok()?,
+            max: max.parse().ok()?,
+        })
+    }
+
+    fn field(self) -> String {
+        format!("{}-{}-{}", self.until.as_second(), self.min, self.max)
+    }
+}
+
 impl SeriesPosition {
     fn parse(text: &str) -> Option<Self> {
         let [number, total, started_at, series] = text.split('-').collect::<Vec<_>>()[..] else {
@@ -221,6 +246,7 @@ impl WorkRecord {
             droplets,
             name: name.to_owned(),
             position: None,
+            terms: None,
             end: Some(WorkEnd { at: now, result: WorkResult::Failed }),
             host: addition.host.clone(),
         }
@@ -242,6 +268,10 @@ impl WorkRecord {
         else {
             return None;
         };
+        let (task, terms) = match task.split_once('_') {
+            Some((task, terms)) => (task, Some(SettingTerms::parse(terms)?)),
+            None => (task, None),
+        };
         let droplets = droplets.split_terminator('-').map(|id| id.parse().ok().map(DropletId));
         Some(Self {
             at: parse_unix_seconds(at)?,
@@ -254,6 +284,7 @@ impl WorkRecord {
             } else {
                 Some(SeriesPosition::parse(position)?)
             },
+            terms,
             end: if end.is_empty() { None } else { Some(WorkEnd::parse(end)?) },
             host: host.to_owned(),
         })
@@ -292,11 +323,14 @@ impl WorkRecord {
 
     /// Returns the record as one tag, or as several if its droplets do not fit into one.
     pub fn tags(&self, prefix: &str) -> Vec<String> {
+        let task = match self.terms {
+            Some(terms) => format!("{}_{}", self.task.code(), terms.field()),
+            None => self.task.code().to_owned(),
+        };
         let start = format!(
-            "{WORK_RECORD}{prefix}:{}:{}:{}:{}:{}",
+            "{WORK_RECORD}{prefix}:{}:{}:{task}:{}:{}",
             self.at.as_second(),
             self.nonce,
-            self.task.code(),
             self.position.as_ref().map(SeriesPosition::field).unwrap_or_default(),
             self.end.map(WorkEnd::field).unwrap_or_default(),
         );
@@ -364,6 +398,16 @@ mod tests {
             series: Nonce::new(rng.u64(..)),
         };
         let end = WorkEnd { at: at(60), result: rng.choice(WorkResult::ALL).unwrap() };
+        if rng.u8(..4) == 0 {
+            return WorkRecord {
+                task: Task::SetLimits,
+                droplets: Vec::new(),
+                name: String::new(),
+                position: None,
+                terms: Some(SettingTerms { until: at(3600), min: rng.usize(..9), max: total }),
+                ..random_record(rng)
+            };
+        }
         WorkRecord {
             at: at(0),
             nonce: Nonce::new(rng.u64(..)),
@@ -371,6 +415,7 @@ mod tests {
             droplets: (first_id..first_id + rng.u64(0..40)).map(DropletId).collect(),
             name: "web-1.example.com".repeat(3)[..rng.usize(1..=MAX_NAME)].to_owned(),
             position: rng.bool().then_some(position),
+            terms: None,
             end: rng.bool().then_some(end),
             host: "h".repeat(rng.usize(..=40)),
         }

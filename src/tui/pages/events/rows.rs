@@ -11,7 +11,7 @@ use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{Event, EventKind, Topic};
-use crate::model::cluster::{Advice, DropletId, ScalingRecord, Task, advise};
+use crate::model::cluster::{Advice, DropletId, ScalingRecord, advise};
 use crate::model::findings::Level;
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
@@ -174,15 +174,6 @@ impl EventRow {
             let marked_by = if is_work { &self.event } else { problem };
             return Wording::new(marked_by, advise!("{}: {}", text, why));
         }
-        // A record does not say how long a pause or limits last.
-        if let EventKind::Worked { record, .. } = &self.event.kind
-            && matches!(record.task, Task::Pause | Task::SetLimits)
-            && let Some(detail) = self.end().or(self.details.first())
-        {
-            let extra = outcome(detail).map_or_else(|| detail.text(), Outcome::text).plain();
-            return Wording { marked_by: &self.event, text, extra };
-        }
-
         // The operation's own end or a recovery knows more than a record without a good result.
         let is_complete = is_work && self.event.level() == Level::Done;
         let is_release = matches!(self.event.kind, EventKind::Released { .. });

@@ -13,6 +13,7 @@ use crate::app::commands::text::{Cell, colored, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
+use crate::control::worker::name_setting;
 use crate::io::cloud::{ActionStatus, DropletAction, SentRequest};
 use crate::model::cluster::{
     DropletId, Lock, ReleaseState, ScalingRecord, Tag, TagValue, Task, Version, WorkRecord,
@@ -510,6 +511,10 @@ fn end_reason(record: &Record) -> String {
         return format!("{UNCHECKED} ({reason})");
     }
     if record.outcome.as_deref() == Some("done") {
+        // Only the result says which pause or limits were set, or that they were ended.
+        if record.operation_kind().is_some_and(Kind::needs_no_lock) {
+            return record.text.clone().unwrap_or(reason);
+        }
         return reason;
     }
     let problem = record.text.clone().unwrap_or_default();
@@ -560,10 +565,13 @@ fn scaling_row(scaling: &ScalingRecord, entries: &[HistoryEntry], style: Style) 
     plain_row(scaling.at, [kind, &names, &counts, &reason, &scaling.host], style)
 }
 
-/// Returns why the work was started, as far as the records say that.
+/// Returns why the work was started, or what it has set, as far as the records say that.
 fn cause_of(work: &WorkRecord, entries: &[HistoryEntry]) -> String {
     if work.task == Task::Recover {
         return "an earlier operation is unfinished".to_owned();
+    }
+    if let Some(setting) = name_setting(work) {
+        return work.task.verb().perfect(&setting);
     }
     if work.task != Task::Add {
         return "requested by hand".to_owned();
