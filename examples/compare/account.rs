@@ -218,9 +218,15 @@ fn is_settled(world: &World, calls: &[Call]) -> bool {
 
 /// Returns true for the tags that contain the name of the machine or measured values.
 fn is_record(tag: &str) -> bool {
-    ["dropscale-log:", "dropscale-deploy:", "dropscale-seen:", "dropscale:prepare:"]
-        .iter()
-        .any(|start| tag.starts_with(start))
+    [
+        "dropscale-log:",
+        "dropscale-work:",
+        "dropscale-deploy:",
+        "dropscale-seen:",
+        "dropscale:prepare:",
+    ]
+    .iter()
+    .any(|start| tag.starts_with(start))
 }
 
 async fn listen() -> std::io::Result<TcpListener> {
