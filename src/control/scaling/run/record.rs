@@ -177,7 +177,7 @@ impl Run {
         }
     }
 
-    /// Returns one record for each scale-up of which this operation has given up clones.
+    /// Returns one record for each scale-up whose clones this operation has failed to create, or has deleted.
     fn failed_additions(&self) -> Vec<WorkRecord> {
         let now = self.cloud.clock().now();
         let leftovers = lock(&self.leftovers).clone();

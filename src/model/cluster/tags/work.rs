@@ -54,7 +54,7 @@ pub enum Task {
     Command,
     /// A recovery puts back what a reboot or a command has left outside.
     Recover,
-    /// An addition has given these clones up.
+    /// An addition has failed: its clones were never created, or were deleted again.
     Add,
     Pause,
     Resume,
@@ -230,8 +230,8 @@ impl SeriesPosition {
 }
 
 impl WorkRecord {
-    /// Returns the record of a scale-up that has given up these clones, of which the first has this
-    /// name. Its ID follows from the scale-up, because a later recovery can give up more of them.
+    /// Returns the record of a scale-up that has failed to add these clones. `name` is the first clone's.
+    /// The ID is derived from the scale-up, so that records from later recoveries merge with this one.
     pub(crate) fn of_failed_addition(
         addition: &ScalingRecord,
         droplets: Vec<DropletId>,
