@@ -18,7 +18,7 @@ use super::{Example, MINUTES, example, now, s};
 /// Returns the record of a step of a series, with this field for its end.
 fn work(end: &str) -> WorkRecord {
     let tag =
-        format!("dropscale-work:web:1780000000:01:reboot:2-8-1779999000-02:{end}:2:web002:ci-7");
+        format!("dropscale-work:web:1780000000-0:01:reboot:2-8-1779999000-02:{end}:2:web002:ci-7");
     WorkRecord::parse("web", &tag).unwrap()
 }
 

@@ -67,8 +67,10 @@ impl Run {
             return;
         };
 
+        let now = self.cloud.clock().now();
         let record = WorkRecord {
-            at: self.cloud.clock().now(),
+            at: now,
+            millisecond: now.subsec_millisecond(),
             nonce: self.nonce.clone(),
             task,
             droplets,
@@ -152,8 +154,10 @@ impl Run {
     /// Notes that a pause or limits have been changed. That takes a moment, so only the end has a record.
     pub fn note_setting(&self, task: Task, terms: Option<SettingTerms>) {
         let end = WorkEnd { at: self.cloud.clock().now(), result: WorkResult::Done };
+        let started_at = lock(&self.state).started_at;
         self.changed_setting.get_or_init(|| WorkRecord {
-            at: lock(&self.state).started_at,
+            at: started_at,
+            millisecond: started_at.subsec_millisecond(),
             nonce: self.nonce.clone(),
             task,
             droplets: Vec::new(),

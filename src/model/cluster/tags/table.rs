@@ -588,7 +588,7 @@ const RECORDS: &[TagKind] = &[
     TagKind {
         start: WORK_RECORD,
         scope: TagScope::Prefix,
-        fields: "<time>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
+        fields: "<time>-<ms>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
         read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
         carrier: Carrier::Base,
         meaning: "A work record, from which every machine shows a reboot, `run --rolling`, \

@@ -165,7 +165,7 @@ fn examples(prefix: &str) -> Vec<String> {
         Presence::new(at, true, (2, 12), "bastion").tag(prefix),
         SingleRun { at, host: "bastion".to_owned() }.tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
-        format!("dropscale-work:{prefix}:5:07:reboot:2-8-1-0a:9-done:7-9:web003:ci-7"),
+        format!("dropscale-work:{prefix}:5-250:07:reboot:2-8-1-0a:9-done:7-9:web003:ci-7"),
         ReleaseRecord::implied(&release, at).tag(prefix),
         format!("dropscale-caveats:{prefix}:7:{}:412:9000:osuc12", at.as_second()),
         SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),

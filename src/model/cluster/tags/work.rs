@@ -26,6 +26,9 @@ const MAX_ID: usize = 21;
 pub struct WorkRecord {
     /// When the operation started, by the server's clock.
     pub at: Timestamp,
+    /// The rest of that time, which orders the operations of one second.
+    #[serde(skip)]
+    pub millisecond: i32,
     /// The operation's ID, as in its lock and in the history file.
     pub nonce: Nonce,
     pub task: Task,
@@ -241,6 +244,7 @@ impl WorkRecord {
         let at = addition.started_at();
         Self {
             at,
+            millisecond: 0,
             nonce: Nonce::new(at.as_second().unsigned_abs()),
             task: Task::Add,
             droplets,
@@ -268,6 +272,7 @@ impl WorkRecord {
         else {
             return None;
         };
+        let (at, millisecond) = at.split_once('-')?;
         let (task, terms) = match task.split_once('_') {
             Some((task, terms)) => (task, Some(SettingTerms::parse(terms)?)),
             None => (task, None),
@@ -275,6 +280,7 @@ impl WorkRecord {
         let droplets = droplets.split_terminator('-').map(|id| id.parse().ok().map(DropletId));
         Some(Self {
             at: parse_unix_seconds(at)?,
+            millisecond: millisecond.parse().ok()?,
             nonce: Nonce::parse(nonce)?,
             task: Task::ALL.into_iter().find(|known| known.code() == task)?,
             droplets: droplets.collect::<Option<_>>()?,
@@ -309,9 +315,9 @@ impl WorkRecord {
 
     /// Joins the records of each operation, and sorts the result with the newest last.
     pub(crate) fn merge(records: impl IntoIterator<Item = Self>) -> Vec<Self> {
-        let mut by_operation: BTreeMap<(Timestamp, Nonce), Self> = BTreeMap::new();
+        let mut by_operation: BTreeMap<(Timestamp, i32, Nonce), Self> = BTreeMap::new();
         for record in records {
-            let key = (record.at, record.nonce.clone());
+            let key = (record.at, record.millisecond, record.nonce.clone());
             let known = by_operation.entry(key).or_insert_with(|| record.clone());
             known.end = known.end.or(record.end);
             known.droplets.extend(record.droplets);
@@ -328,8 +334,9 @@ impl WorkRecord {
             None => self.task.code().to_owned(),
         };
         let start = format!(
-            "{WORK_RECORD}{prefix}:{}:{}:{task}:{}:{}",
+            "{WORK_RECORD}{prefix}:{}-{}:{}:{task}:{}:{}",
             self.at.as_second(),
+            self.millisecond,
             self.nonce,
             self.position.as_ref().map(SeriesPosition::field).unwrap_or_default(),
             self.end.map(WorkEnd::field).unwrap_or_default(),
@@ -410,6 +417,7 @@ mod tests {
         }
         WorkRecord {
             at: at(0),
+            millisecond: rng.i32(0..1000),
             nonce: Nonce::new(rng.u64(..)),
             task: rng.choice(Task::ALL).unwrap(),
             droplets: (first_id..first_id + rng.u64(0..40)).map(DropletId).collect(),
@@ -439,6 +447,17 @@ mod tests {
             assert_eq!(WorkRecord::parse_all("other", tags.iter().map(String::as_str)), []);
             assert_eq!(WorkRecord::parse_all(&prefix, tags.iter().map(String::as_str)), [record]);
         }
+    }
+
+    #[test]
+    fn records_of_one_second_keep_their_order() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let records: Vec<WorkRecord> = (0..20)
+            .map(|step| WorkRecord { millisecond: step * 50, ..random_record(&mut rng) })
+            .collect();
+        let mut tags: Vec<String> = records.iter().flat_map(|record| record.tags("web")).collect();
+        rng.shuffle(&mut tags);
+        assert_eq!(WorkRecord::parse_all("web", tags.iter().map(String::as_str)), records);
     }
 
     #[test]

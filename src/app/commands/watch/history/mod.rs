@@ -375,15 +375,16 @@ fn merge(
             entries.push(HistoryEntry::Action(action.clone(), name.clone(), requester));
         }
     }
-    for scaling in ScalingRecord::join_extensions(&cloud.scalings) {
-        if !is_in_journal(&scaling, &records) {
-            entries.push(HistoryEntry::Scaling(scaling));
-        }
-    }
     for work in cloud.work {
         let id = Some(work.nonce.to_string());
         if !records.iter().any(|record| record.operation == id) {
             entries.push(HistoryEntry::Work(work));
+        }
+    }
+    // A scaling keeps the lock for some time, so other work of its second came before it.
+    for scaling in ScalingRecord::join_extensions(&cloud.scalings) {
+        if !is_in_journal(&scaling, &records) {
+            entries.push(HistoryEntry::Scaling(scaling));
         }
     }
     entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
