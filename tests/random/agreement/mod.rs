@@ -100,8 +100,9 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn every_machine_tells_the_same_true_story() {
-    // On the last two days, planned work was once taken for a fault of a droplet.
-    try_seeds((0..8).chain([60, 82]).collect(), try_seed, "many_seeds_of_agreement");
+    // Each of these days has once shown a rare fault.
+    let rare = [60, 82, 31_052];
+    try_seeds((0..8).chain(rare).collect(), try_seed, "many_seeds_of_agreement");
 }
 
 mod nightly {

@@ -425,7 +425,15 @@ fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
     let second = scaling.at.as_second();
     let kind = if scaling.is_addition() { Kind::Up } else { Kind::Down };
     let steps = || records.iter().filter(|record| record.operation_kind() == Some(kind));
-    let Some(previous) = steps().rfind(|record| record.at.as_second() <= second) else {
+
+    // An attempt that another machine has beaten to the lock runs at the same time, but has no droplet.
+    let has_scaled = |operation: &Option<String>| {
+        let mut own = steps().filter(|record| record.operation == *operation);
+        let is_refused = own.clone().any(|record| record.outcome.as_deref() == Some("refused"));
+        !is_refused || own.any(|record| record.droplet.is_some())
+    };
+    let is_earlier = |record: &&Record| record.at.as_second() <= second;
+    let Some(previous) = steps().filter(is_earlier).rfind(|it| has_scaled(&it.operation)) else {
         return false;
     };
     // An operation can end in the second of its start, and a killed one never ends.
