@@ -226,6 +226,12 @@ impl ScalingRecord {
         joined
     }
 
+    /// Returns true if the record names this droplet, or has only had room for the first of many.
+    pub(crate) fn may_name(&self, name: &str) -> bool {
+        let is_shortened = (1..self.to.abs_diff(self.from)).contains(&self.droplets.len());
+        is_shortened || self.droplets.iter().any(|own| name_label(own) == name_label(name))
+    }
+
     /// Names the droplets that are added or removed, or counts them if the record has no name.
     pub(crate) fn names(&self) -> String {
         let count = self.to.abs_diff(self.from);

@@ -39,25 +39,20 @@ impl<'a> Requesters<'a> {
         let mut added_by = HashMap::new();
         let mut removed_by = HashMap::new();
         for scaling in &cloud.scalings {
-            let (kind, time, known) = if scaling.is_addition() {
-                ("create", CREATION_TIME, &mut added_by)
-            } else {
-                ("destroy", REMOVAL_TIME, &mut removed_by)
-            };
-            let is_next = |action: &&DropletAction| {
-                action.kind == kind && is_within(action, scaling.at, time)
-            };
+            let known = if scaling.is_addition() { &mut added_by } else { &mut removed_by };
             let next: BTreeSet<(Timestamp, DropletId)> = cloud
                 .actions
                 .iter()
-                .filter(is_next)
+                .filter(|action| may_be_of_scaling(action, scaling, cloud))
                 .filter_map(|action| Some((action.started_at, action.droplet?)))
-                .filter(|(_, id)| !known.contains_key(id))
                 .collect();
 
             // A record has no IDs, so it stands for as many of the next ones as it counts.
-            for (_, id) in next.into_iter().take(scaling.to.abs_diff(scaling.from)) {
-                known.insert(id, scaling);
+            let count = known.len() + scaling.to.abs_diff(scaling.from);
+            for (_, id) in next {
+                if known.len() < count {
+                    known.entry(id).or_insert(scaling);
+                }
             }
         }
         Self { cloud, added_by, removed_by }
@@ -88,6 +83,20 @@ impl<'a> Requesters<'a> {
 
 fn is_within(action: &DropletAction, start: Timestamp, time: Duration) -> bool {
     elapsed(action.started_at, start) <= SECOND && elapsed(start, action.started_at) <= time
+}
+
+fn may_be_of_scaling(
+    action: &DropletAction,
+    scaling: &ScalingRecord,
+    cloud: &CloudHistory,
+) -> bool {
+    if scaling.is_addition() {
+        return action.kind == "create" && is_within(action, scaling.at, CREATION_TIME);
+    }
+    // While a removal runs, its clones have only been shut down. A person can do that to others.
+    let name = action.droplet.and_then(|id| cloud.droplets.as_ref()?.get(&id));
+    let is_leaving = action.kind == "shutdown" && name.is_some_and(|name| scaling.may_name(name));
+    (action.kind == "destroy" || is_leaving) && is_within(action, scaling.at, REMOVAL_TIME)
 }
 
 fn is_of_work(action: &DropletAction, work: &WorkRecord) -> bool {
