@@ -265,6 +265,9 @@ impl StateRecorder {
                 EventKind::OperationStarted { kind, reason, .. } => {
                     recorded.operation = Some((kind.key().to_owned(), reason.plain()));
                 }
+                EventKind::OperationPostponed { kind, .. } => {
+                    recorded.ended = Some((kind.key().to_owned(), event.text().plain()));
+                }
                 // Releases and pauses have no event for their start.
                 EventKind::OperationEnded { kind, outcome, .. }
                     if !kind.is_of_release() && !kind.is_of_pause() =>

@@ -107,6 +107,11 @@ pub enum EventKind {
         droplet: Option<DropletId>,
         outcome: Outcome,
     },
+    /// Other work has got the lock first. The operation has changed nothing, and starts again later.
+    OperationPostponed {
+        kind: Kind,
+        droplet: Option<DropletId>,
+    },
     /// A changed configuration is used from now on.
     Configured,
     /// A changed configuration is not used, or only a part of it.
@@ -219,6 +224,8 @@ pub(crate) enum Topic {
     PauseEnd,
     /// Temporary limits apply.
     Limits,
+    /// The end of an attempt that has not got the lock, and is repeated.
+    Postponement,
     /// All droplets wait for something, such as a database.
     Stall,
     /// A topic that a later version of dropscale has recorded.
@@ -304,6 +311,7 @@ impl EventKind {
             Self::Autoscaling { .. }
             | Self::Recommendation { .. }
             | Self::OperationStarted { .. }
+            | Self::OperationPostponed { .. }
             | Self::DropletsAdded { .. }
             | Self::Configured
             | Self::Scaled(_)
@@ -344,6 +352,7 @@ impl EventKind {
     fn is_detail(&self) -> bool {
         match self {
             Self::Finding { level, .. } => *level == Level::Info,
+            Self::OperationPostponed { .. } => true,
             // A step that stays impossible becomes a finding.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
                 kind.is_release_step()
@@ -373,6 +382,7 @@ impl EventKind {
         match self {
             Self::OperationStarted { droplet, .. }
             | Self::OperationEnded { droplet, .. }
+            | Self::OperationPostponed { droplet, .. }
             | Self::OperationRefused { droplet, .. }
             | Self::Finding { droplet, .. }
             | Self::FindingResolved { droplet, .. } => *droplet,
@@ -404,6 +414,9 @@ impl EventKind {
                 advise!("{} {verb}: {}", kind.words().name, reason)
             }
             Self::OperationEnded { kind, outcome, .. } => describe_outcome(*kind, outcome),
+            Self::OperationPostponed { kind, .. } => {
+                advise!("{} waits, because other work has started first", kind.words().name)
+            }
             Self::OperationRefused { kind, refusal, .. } => {
                 advise!("{}: {}", kind.describe_fate("refused"), refusal)
             }

@@ -151,7 +151,7 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
     rows
 }
 
-/// Joins the end of each operation to its start.
+/// Joins the end of each operation to its start. A postponed attempt has changed nothing, and gets no row.
 fn join_ends(events: Vec<Event>) -> Vec<EventRow> {
     let mut rows = Vec::<EventRow>::new();
     let mut running = Vec::<usize>::new();
@@ -166,11 +166,16 @@ fn join_ends(events: Vec<Event>) -> Vec<EventRow> {
         }
         rows.push(EventRow::new(event));
     }
+    rows.retain(|row| row.events().all(|event| event.topic != Some(Topic::Postponement)));
     rows
 }
 
 fn ends(end: &Event, start: &Event) -> bool {
-    let EventKind::OperationEnded { kind, droplet, .. } = &end.kind else { return false };
+    let (EventKind::OperationEnded { kind, droplet, .. }
+    | EventKind::OperationPostponed { kind, droplet }) = &end.kind
+    else {
+        return false;
+    };
     let EventKind::OperationStarted { kind: started, droplet: named, .. } = &start.kind else {
         return false;
     };

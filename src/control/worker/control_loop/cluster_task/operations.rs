@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::queue::Lane;
-use super::waiting::notice;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
@@ -22,8 +21,7 @@ use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{Observation, Work};
-use crate::model::findings::Level;
+use crate::model::cluster::{DropletId, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -345,12 +343,12 @@ impl ClusterTask<'_> {
 
     pub(super) fn handle_operation_end(&mut self, result: Result<OperationEnd, JoinError>) {
         self.operation = None;
-        self.state.workload.current = None;
+        let droplet = self.state.workload.current.take().and_then(|it| it.change.droplet());
         self.operation_ended_at = Instant::now();
         match result {
             Ok(mut end) => {
                 self.advise_on_snapshot(&mut end);
-                self.continue_after(&end);
+                self.continue_after(&end, droplet);
             }
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
@@ -361,16 +359,12 @@ impl ClusterTask<'_> {
         }
     }
 
-    fn continue_after(&mut self, end: &OperationEnd) {
+    fn continue_after(&mut self, end: &OperationEnd, droplet: Option<DropletId>) {
         if end.was_taken_back() {
             self.record_taken_back(end);
         } else if end.was_locked_out() && self.inbox.queue.outlasts_lost_lock() {
-            let name = end.state.kind.words().name;
-            let text = format!("{name} waits, because other work on the cluster has started first");
-            // A recovery only prepares a change, which waits on in any case.
-            if !end.state.kind.is_recovery() {
-                self.log(notice(Level::Info, text));
-            }
+            let event = EventKind::OperationPostponed { kind: end.state.kind, droplet };
+            self.log(event.about(Some(Topic::Postponement)));
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.was_preempted);
         }
