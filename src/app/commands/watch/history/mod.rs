@@ -4,6 +4,7 @@
 mod authors;
 mod cloud;
 mod own;
+mod own_scalings;
 mod queue_workers;
 mod rows;
 mod summary;
@@ -30,7 +31,6 @@ use crate::control::journal::{self, Record, SERVICE_FOLDER, Tail};
 use crate::control::recording::{
     FinalLogs, Incident, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
 };
-use crate::control::scaling::Kind;
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
 use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, WorkRecord, advise};
@@ -41,6 +41,7 @@ use crate::util::amount::plural;
 use authors::{Requester, Requesters};
 use cloud::CloudHistory;
 use own::Identity;
+use own_scalings::OwnScaling;
 use queue_workers::LaterDeletions;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -382,8 +383,9 @@ fn merge(
         }
     }
     // A scaling keeps the lock for some time, so other work of its second came before it.
+    let own_scalings = OwnScaling::find_all(&records);
     for scaling in ScalingRecord::join_extensions(&cloud.scalings) {
-        if !is_in_journal(&scaling, &records) {
+        if !own_scalings.iter().any(|own| own.has_written(&scaling)) {
             entries.push(HistoryEntry::Scaling(scaling));
         }
     }
@@ -418,27 +420,6 @@ fn recorded_names(records: &[Record], recording: &RecordedPeriod) -> Vec<(Drople
         names.push((DropletId(droplet.id), droplet.name.clone()));
     }
     names
-}
-
-/// Returns true if a scale-up or scale-down of the journal was running at the time of a scaling.
-fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
-    let second = scaling.at.as_second();
-    let kind = if scaling.is_addition() { Kind::Up } else { Kind::Down };
-    let steps = || records.iter().filter(|record| record.operation_kind() == Some(kind));
-
-    // An attempt that another machine has beaten to the lock runs at the same time, but has no droplet.
-    let has_scaled = |operation: &Option<String>| {
-        let mut own = steps().filter(|record| record.operation == *operation);
-        let is_refused = own.clone().any(|record| record.outcome.as_deref() == Some("refused"));
-        !is_refused || own.any(|record| record.droplet.is_some())
-    };
-    let is_earlier = |record: &&Record| record.at.as_second() <= second;
-    let Some(previous) = steps().filter(is_earlier).rfind(|it| has_scaled(&it.operation)) else {
-        return false;
-    };
-    // An operation can end in the second of its start, and a killed one never ends.
-    let last = steps().rfind(|record| record.operation == previous.operation);
-    previous.operation.is_some() && last.is_some_and(|last| last.at.as_second() >= second)
 }
 
 impl HistoryEntry {
