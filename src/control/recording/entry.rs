@@ -266,6 +266,7 @@ impl RecordedEvent {
         let text = text.into();
         let (kind, outcome) = match self.level {
             Level::Info if kind.is_scale_down() => (Kind::StartDraining, Outcome::Done(text)),
+            Level::Info if kind == Kind::Up => (Kind::Preempted, Outcome::Done(text)),
             Level::Done => (kind, Outcome::Done(text)),
             Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
             Level::Error => (kind, Outcome::Failed(text)),

@@ -20,12 +20,6 @@ fn matters(event: &Event, min_level: Level) -> bool {
     event.level() >= min_level || matches!(event.kind, EventKind::Autoscaling { .. })
 }
 
-/// Returns true if an addition has made way for a person's change. It goes on afterwards.
-fn has_made_way(event: &Event) -> bool {
-    let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else { return false };
-    *kind == Kind::Preempted && outcome.is_done()
-}
-
 /// Returns an event's text. A finished recovery only shows its result, as its name sounds alarming.
 fn describe(event: &Event) -> Advice {
     match &event.kind {
@@ -73,7 +67,7 @@ impl App {
             let last_known = before.events.last().map(|event| event.id);
             for event in cluster.events.iter() {
                 let is_new = last_known.is_none_or(|id| event.id > id);
-                if !is_new || !matters(event, min_level) || has_made_way(event) {
+                if !is_new || !matters(event, min_level) {
                     continue;
                 }
 

@@ -468,7 +468,7 @@ impl EventKind {
 }
 
 fn success_level(kind: Kind, droplet: Option<DropletId>) -> Level {
-    if kind == Kind::StartDraining {
+    if matches!(kind, Kind::Preempted | Kind::StartDraining) {
         return Level::Info;
     }
     // The steps of a rollback succeed, but the release has failed.

@@ -21,7 +21,7 @@ use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{DropletId, Observation, Work};
+use crate::model::cluster::{Advice, DropletId, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -246,16 +246,7 @@ impl ClusterTask<'_> {
         }
         // A release only logs the results of its steps.
         if !kind.is_of_release() {
-            let droplet = operation.change.droplet();
-            let start = EventKind::OperationStarted { kind, droplet, reason: operation.reason() };
-            let mut event = NewEvent::from(start);
-            if kind.is_recovery()
-                && let Some(seen) = self.state.observation()
-            {
-                event.topic = Topic::of_recovery(seen, &self.state.spec);
-                event.tie_to(seen.next_to_recover().first().copied());
-            }
-            self.log(event);
+            self.log_start(kind, operation.change.droplet(), operation.reason());
         }
 
         let steering = self.controls.steering.for_next_operation();
@@ -266,6 +257,17 @@ impl ClusterTask<'_> {
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();
+    }
+
+    pub(super) fn log_start(&mut self, kind: Kind, droplet: Option<DropletId>, reason: Advice) {
+        let mut event = NewEvent::from(EventKind::OperationStarted { kind, droplet, reason });
+        if kind.is_recovery()
+            && let Some(seen) = self.state.observation()
+        {
+            event.topic = Topic::of_recovery(seen, &self.state.spec);
+            event.tie_to(seen.next_to_recover().first().copied());
+        }
+        self.log(event);
     }
 
     /// Returns a reporter that publishes only the cause of a running operation. The screen counts

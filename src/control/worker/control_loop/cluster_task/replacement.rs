@@ -152,9 +152,8 @@ impl ClusterTask<'_> {
                 let reason = running.reason.clone();
 
                 if is_new {
-                    let kind = operation.kind;
                     let droplet = is_removal.then_some(running.leaving);
-                    self.log(EventKind::OperationStarted { kind, droplet, reason: reason.into() });
+                    self.log_start(operation.kind, droplet, reason.into());
                 }
                 self.show_step(operation);
             }
