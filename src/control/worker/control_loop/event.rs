@@ -12,7 +12,7 @@ use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{
     Advice, ClusterSpec, DropletId, Member, Observation, Role, ScalingRecord, Stage, ToAdvice,
-    WorkRecord, WorkResult, advise, format_duration,
+    Work, WorkRecord, WorkResult, advise, format_duration,
 };
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
@@ -56,6 +56,7 @@ impl NewEvent {
         let topic = match problem.kind {
             NoticeKind::LikelyCause(CauseKind::Waiting) => Some(Topic::Stall),
             NoticeKind::Unconfirmed => Some(Topic::Addition),
+            NoticeKind::Failure(Work::Recovery) => Some(Topic::FailedRecovery),
             _ => problem.findings.first().and_then(Topic::of),
         };
         Self {
@@ -217,6 +218,8 @@ pub(crate) enum Topic {
     TakeOut,
     /// A reboot or a command has left a droplet outside, or a recovery has returned it.
     Return,
+    /// A recovery has failed, and autoscaling backs off.
+    FailedRecovery,
     /// A droplet is off, or on again.
     Power,
     /// Autoscaling is paused.

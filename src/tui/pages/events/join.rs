@@ -133,6 +133,9 @@ impl<'a> Summary<'a> {
             (Some(Topic::TakeOut), Level::Done) => self.kind == Kind::Attach && is_recent,
             (Some(Topic::Power), Level::Done) => self.kind == Kind::PowerOn && is_recent,
             (Some(Topic::Return), _) => !self.is_done || is_recent,
+            (Some(Topic::FailedRecovery), _) => {
+                self.kind == Kind::Recover && !self.is_done && is_recent && row.droplet().is_some()
+            }
             _ => false,
         }
     }
