@@ -359,7 +359,9 @@ impl Observation {
                 None if self.is_running(record) => self.at,
                 None => record.at,
             };
-            elapsed(sample_at, record.at) < step
+            // A droplet that is brought back has been away before, and no record need say since when.
+            let is_return = matches!(record.task, Task::Attach | Task::Recover | Task::PowerOn);
+            (is_return || elapsed(sample_at, record.at) < step)
                 && sample_at <= ended_at
                 && record.droplets.contains(&member.droplet.id)
         })
