@@ -38,6 +38,10 @@ static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
 static IS_OUT: LazyLock<Regex> =
     LazyLock::new(|| pattern("although (?:it was|they were) taken out"));
 
+/// The reason of a scaling that makes up for a failed droplet.
+static BLAMES_DROPLET: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"[0-9]\): (web(?:[0-9]{3}|-base)) failed"));
+
 static IS_BOOKKEEPING: LazyLock<Regex> =
     LazyLock::new(|| pattern("not confirmed|(?:interrupted|earlier) operation"));
 
@@ -58,6 +62,11 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
                 report(Law::TrueRow, format!("{quote} names a droplet that is not out"));
             }
             continue;
+        }
+        if let Some(found) = BLAMES_DROPLET.captures(&row.text)
+            && !truth.has_fault(&found[1], row.at)
+        {
+            report(Law::PlannedWork, format!("{quote} blames a droplet that has not failed"));
         }
         let indices = find_operations(row, truth);
         for &index in &indices {

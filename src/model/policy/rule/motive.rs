@@ -154,6 +154,8 @@ fn lost_droplets(observation: &Observation) -> Vec<LostDroplet<'_>> {
 
 fn loss(member: &Member) -> Option<Loss> {
     match member.stage() {
+        // After planned work, the health checks are only late.
+        Stage::InService if member.is_returning => Some(Loss::Various),
         Stage::InService if member.health == Health::Unhealthy => Some(Loss::Failed),
         Stage::Off => Some(Loss::Off),
         // A release may have retired the base droplet long ago.
