@@ -18,6 +18,9 @@ const CREATION_TIME: Duration = Duration::from_secs(60);
 const JOINING_TIME: Duration = Duration::from_secs(60);
 const REMOVAL_TIME: Duration = Duration::from_secs(90);
 
+/// An operation writes its record within this time after its lock.
+const RECORDING_TIME: Duration = Duration::from_secs(4);
+
 /// An operation that is running, or a series between two of its operations.
 #[derive(Debug, Clone)]
 pub(crate) struct CurrentWork<'a> {
@@ -245,7 +248,13 @@ impl Observation {
             return (WorkKind::Unknown, Vec::new());
         }
         let handed_over = unfinished(&Member::is_being_added);
-        (if handed_over.is_empty() { WorkKind::Unknown } else { WorkKind::Add }, handed_over)
+        // So has any other machine, whereas the machine of an addition usually continues it.
+        let is_of_holder = |clone: &&Member| clone.addition().map(|it| it.host) == lock.host;
+        let may_lack_record = elapsed(lock.at, self.at) <= RECORDING_TIME;
+        if handed_over.is_empty() || (may_lack_record && !handed_over.iter().any(is_of_holder)) {
+            return (WorkKind::Unknown, Vec::new());
+        }
+        (WorkKind::Add, handed_over)
     }
 
     /// Returns these new clones, and those of the same scale-up that already serve.

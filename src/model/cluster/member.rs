@@ -110,8 +110,13 @@ impl Member {
 
     /// Returns the start of the scale-up that has created this clone.
     pub(crate) fn added_at(&self) -> Option<Timestamp> {
+        Some(self.addition()?.started_at())
+    }
+
+    /// Returns the record of the scale-up that has created the clone.
+    pub(crate) fn addition(&self) -> Option<ScalingRecord> {
         self.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
-            TagValue::ScalingRecord(record) => Some(record.started_at()),
+            TagValue::ScalingRecord(record) => Some(record),
             _ => None,
         })
     }
