@@ -128,7 +128,9 @@ impl Story<'_> {
     fn is_only_change(&self, taken_out: &[&Lane]) -> bool {
         let Some(errors) = self.title.episodes.last() else { return false };
         let is_named = |lane: &Lane| taken_out.iter().any(|it| it.droplet.id == lane.droplet.id);
-        !taken_out.is_empty() && response::changed_during(self.facts, errors).all(is_named)
+        // The arrival of a clone is a change of its own, even if the same clone leaves again.
+        let is_departure = |lane: &Lane| is_named(lane) && lane.droplet.created_at < errors.start;
+        !taken_out.is_empty() && response::changed_during(self.facts, errors).all(is_departure)
     }
 
     /// Returns true if a droplet left too early to be a response.
