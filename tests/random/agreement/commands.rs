@@ -9,6 +9,7 @@ use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Droplet, DropletId, Observation};
 use dropscale::control::next::Goal;
 use dropscale::scaling::{Change, Operation, Origin, RollingTask, Selection};
+use dropscale::simulator::State;
 use dropscale::worker::{Driver, RebootSeries, Replacement, cancelled_by};
 use futures::FutureExt;
 use jiff::Timestamp;
@@ -64,6 +65,11 @@ impl CiJob<'_> {
                 self.stage.cloud.world().with(|world| world.power_off(clone.id.0));
                 sleep(MINUTE * 3).await;
                 self.request(Change::PowerOn(clone.id), mishap).await;
+                // `power-on` is refused while another operation runs, so the job tries again.
+                while self.is_off(clone) {
+                    sleep(MINUTE).await;
+                    self.request(Change::PowerOn(clone.id), None).await;
+                }
             }
             Job::Reboot => {
                 let reboot = self.request(Change::Reboot(clone.id, RebootMethod::Graceful), mishap);
@@ -188,13 +194,8 @@ impl CiJob<'_> {
                 self.note_fault(clone);
                 world.with(|world| world.set_unhealthy(clone.id.0, true));
             }
-            pending::<()>().await;
         };
-        tokio::select! {
-            biased;
-            () = Box::pin(work) => {}
-            () = sabotage => {}
-        }
+        run_beside(work, sabotage).await;
     }
 
     /// Breaks the application of the first clone that the work creates, if that is the mishap.
@@ -220,13 +221,14 @@ impl CiJob<'_> {
                     break;
                 }
             }
-            pending::<()>().await;
         };
-        tokio::select! {
-            biased;
-            () = Box::pin(work) => {}
-            () = sabotage => {}
-        }
+        run_beside(work, sabotage).await;
+    }
+
+    fn is_off(&self, clone: &Droplet) -> bool {
+        self.stage.cloud.world().with(|world| {
+            world.droplets().any(|droplet| droplet.id == clone.id.0 && droplet.state == State::Off)
+        })
     }
 
     fn note_fault(&self, clone: &Droplet) {
@@ -236,5 +238,14 @@ impl CiJob<'_> {
 
     fn now(&self) -> Timestamp {
         self.stage.cloud.world().clock().now()
+    }
+}
+
+/// Runs the work to its end, and the sabotage for at most that long.
+async fn run_beside(work: impl Future<Output = ()>, sabotage: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = Box::pin(work) => {}
+        () = sabotage.then(|()| pending::<()>()) => {}
     }
 }
