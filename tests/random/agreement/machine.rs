@@ -13,7 +13,8 @@ use dropscale::worker::{ClusterSetup, Controller, Handle, Setup};
 use jiff::Timestamp;
 use tempfile::TempDir;
 
-use super::truth::{Operation, Process};
+use super::truth::{Ending, Operation, Process};
+use super::words::Verb;
 use crate::driving;
 use crate::random::traffic::run::Stage;
 use crate::recording::cluster::{API, RETENTION};
@@ -125,7 +126,11 @@ impl Program {
                 operation.end(outcome, record.at);
             }
         }
-        operations.retain(|operation| !operation.droplets.is_empty());
+        // A scale-up can be interrupted before it has a clone, and then has a row on its own machine.
+        operations.retain(|it| {
+            !it.droplets.is_empty()
+                || (it.verb == Some(Verb::Add) && it.ending == Some(Ending::Failed))
+        });
         operations
     }
 }

@@ -32,7 +32,10 @@ static HAS_FAILED: LazyLock<Regex> =
 
 /// Words about a change that has not started.
 static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
-    pattern("refused|cancelled|not started|^Waiting|is not removed|^Nothing was|changed nothing")
+    let by_person = "cancelled|withdrawn|confirmed again";
+    pattern(&format!(
+        "{by_person}|refused|not started|^Waiting|is not removed|^Nothing was|changed nothing"
+    ))
 });
 /// Words about droplets that have been out for some time.
 static IS_OUT: LazyLock<Regex> =
@@ -54,7 +57,7 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
     let mut rows_of = vec![Vec::<&Row>::new(); truth.operations.len()];
     for row in story.rows.iter().filter(|row| row.at >= truth.samples[0].at) {
         let quote = format!("{} {:?}", row.at.strftime("%T"), row.text);
-        if is_end_of_series(row, truth) {
+        if is_end_of_series(row, truth) || is_end_of_replacement(row, story, truth) {
             continue;
         }
         if IS_OUT.is_match(&row.text) {
@@ -101,6 +104,16 @@ fn is_end_of_series(row: &Row, truth: &Truth) -> bool {
         let is_of_sequence =
             row.claim.verb == Some(sequence.verb) && row.claim.host == Some(sequence.process.host);
         is_at_end && is_of_sequence && row.text.contains("stopped: ")
+    })
+}
+
+/// Returns true for the row in which an interface says why its replacement has stopped.
+fn is_end_of_replacement(row: &Row, story: &Story, truth: &Truth) -> bool {
+    truth.operations.iter().any(|operation| {
+        operation.verb == Some(Verb::Replace)
+            && story.own == Some(operation.process)
+            && operation.ended_at.as_second() == row.at.as_second()
+            && row.claim.counts.is_none()
     })
 }
 
@@ -200,7 +213,7 @@ fn check_row(
     {
         return Err((Law::TrueRow, "has the wrong number of droplets for"));
     }
-    if row.claim.names.is_empty() {
+    if row.claim.names.is_empty() && !operation.droplets.is_empty() {
         return Err((Law::SameRow, "lacks the droplet of"));
     }
     check_result(row, operation, truth)

@@ -88,8 +88,11 @@ fn check_headline(
     let aspects = |claim: Claim| {
         let is_sequence = sequence.is_some_and(|sequence| claim.verb == Some(sequence.verb));
         let is_replacement = is_sequence && claim.verb == Some(Verb::Replace);
+        // A recovery names the clones that it has yet to finish.
+        let may_name_some =
+            claim.is_shortened || (operation.verb.is_none() && !claim.names.is_empty());
         let has_names = operation.droplets.values().all(|name| claim.names.contains(name))
-            || (claim.is_shortened && claim.names.iter().all(|name| operation.has_droplet(name)))
+            || (may_name_some && claim.names.iter().all(|name| operation.has_droplet(name)))
             || claim.count == Some(operation.droplets.len())
             || (is_replacement && !claim.names.is_empty());
         [
