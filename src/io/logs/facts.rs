@@ -73,6 +73,7 @@ pub(super) fn read_facts(line: &LogLine, rules: &LineRules) -> LineFacts {
             is_in_error_message: has_message && !request.has_server_format,
             may_be_check: sender == Sender::Unsure,
             may_be_message: request.may_be_report,
+            is_message: request.is_message,
             is_forwarded: client.as_ref().is_some_and(|client| client.forwards),
             path_hash: hash_path(request.target.as_deref().unwrap_or_default()),
         }),

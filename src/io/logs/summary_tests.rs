@@ -351,3 +351,16 @@ fn a_few_records_with_a_known_name_for_the_status_do_not_stand_for_their_log() {
     lines.push(("app_log", error));
     assert_eq!(summarise_formats(&lines, 5, 500..600).total.with_status, 0);
 }
+
+#[test]
+fn messages_about_calls_to_a_backend_hide_no_failure() {
+    let call = r#"{"time":"@","msg":"called","method":"GET","url":"/stock","response_code":200}"#;
+    let end = r#"{"time":"@","msg":"done","method":"GET","path":"/cart","status":%s}"#;
+    for calls in 0..10 {
+        let mut lines = vec![("app_log", call); calls];
+        lines.push(("app_log", end));
+        let total = summarise_formats(&lines, 5, 500..600).total;
+        assert_eq!((total.requests, total.failed), (200, 40), "{calls}");
+        assert_eq!(summarise_formats(&lines, 1, 500..600).total.failed, 200, "{calls}");
+    }
+}

@@ -161,17 +161,23 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
 struct RecordKinds {
     named: Counts,
     others: Counts,
+    /// Whether some of the other records have a text.
+    has_messages: bool,
 }
 
 impl RecordKinds {
     /// Returns true if the other records are the requests, and the named ones only add to a few.
     fn are_others_requests(&self) -> bool {
-        self.others.with_status > self.named.with_status
+        if self.others.with_status <= self.named.with_status {
+            return false;
+        }
+        // Messages may be about calls to a backend, so they must not hide the failures of the named ones.
+        !self.has_messages || (!self.are_named_requests() && self.others.failed > 0)
     }
 
     /// Returns true if the named records are the requests. Without a success, they may be error messages.
     fn are_named_requests(&self) -> bool {
-        let Self { named, others } = self;
+        let Self { named, others, .. } = self;
         let records = named.requests + others.requests;
         named.with_status > named.failed + named.unanswered
             && named.with_status as f64 >= MIN_SHARE_WITH_NAMED_STATUS * records as f64
@@ -183,6 +189,7 @@ fn remove_messages(droplets: &mut [DropletLog]) {
     let mut by_log = BTreeMap::<NameId, RecordKinds>::new();
     for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
         let kinds = by_log.entry(record.name(Field::Log)).or_default();
+        kinds.has_messages |= request.is_message;
         let counts = if request.may_be_message { &mut kinds.others } else { &mut kinds.named };
         counts.count(request.outcome);
     }

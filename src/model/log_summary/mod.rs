@@ -82,6 +82,8 @@ pub struct RequestFacts {
     /// Whether the line is a record without a known name for its status, as a message about a
     /// request is.
     pub may_be_message: bool,
+    /// Whether such a record also has a text, as an application's message about a call does.
+    pub is_message: bool,
     /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
     /// A hash of the path before folding, which identifies the same request in another log.

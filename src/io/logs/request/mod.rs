@@ -38,6 +38,7 @@ const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Request<'a> {
     pub method: Option<Cow<'a, str>>,
     /// The path with its query.
@@ -56,6 +57,8 @@ pub(crate) struct Request<'a> {
     pub has_custom_format: bool,
     /// Whether the line is a record without a known name for the status, as the row of a report is.
     pub may_be_report: bool,
+    /// Whether such a record also has a text, as an application's message about a call does.
+    pub is_message: bool,
     stamp: Option<Stamp>,
 }
 
@@ -266,6 +269,7 @@ impl Request<'_> {
             has_server_format: self.has_server_format,
             has_custom_format: self.has_custom_format,
             may_be_report: self.may_be_report,
+            is_message: self.is_message,
             stamp: self.stamp,
         }
     }

@@ -42,6 +42,7 @@ pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Req
 
     request.status = choose(&candidates);
     request.may_be_report = true;
+    request.is_message = is_message;
     (request.status.is_some() || !is_message).then_some(request)
 }
 
