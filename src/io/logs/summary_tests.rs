@@ -313,8 +313,8 @@ fn a_container_that_logs_each_request_in_two_formats_counts_it_once() {
 fn a_log_in_json_has_its_failures_or_says_that_they_are_unknown() {
     for (fields, sentence) in [
         (r#""response_code":%s,"bytes_sent":%b"#, "200 requests, 2 failed"),
-        (r#""bytes_sent":%b"#, "200 requests. The log has no statuses, so failures are unknown"),
-        (r#""out":%b"#, "200 requests. The log has no statuses, so failures are unknown"),
+        (r#""bytes_sent":%b"#, "200 requests. Most lines have no status, so failures are unknown"),
+        (r#""out":%b"#, "200 requests. Most lines have no status, so failures are unknown"),
     ] {
         let format = format!(r#"{{"method":"GET","path":"/cart",{fields},"start_time":"@"}}"#);
         let summary = summarise_formats(&[("envoy_log", &format)], 100, 500..560);

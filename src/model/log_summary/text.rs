@@ -232,7 +232,7 @@ impl Counts {
         let detail = if self.requests == 0 {
             String::new()
         } else if self.with_status == 0 {
-            ". The log has no statuses, so failures are unknown".to_owned()
+            ". Most lines have no status, so failures are unknown".to_owned()
         } else if self.unanswered > 0 {
             format!(", {failed} failed, {} unanswered", group_digits(self.unanswered))
         } else {
