@@ -135,7 +135,7 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
 
 /// Returns what `history` says in the columns WHAT and DROPLET, the first word of RESULT, and BY.
 fn operations_in_history(desk: &Desk) -> Vec<[String; 4]> {
-    let (code, out, err) = desk.ask(&["history", "--since", "1m", "--output", "text"]);
+    let (code, out, err) = desk.ask(&["history", "--since", "10m", "--output", "text"]);
     assert_eq!(code, 0, "{err}");
     let rows = out.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
     rows.map(|words| [words[2], words[3], words[4], words[words.len() - 1]].map(str::to_owned))
