@@ -1,5 +1,7 @@
 //! `reboot`, `run --rolling` and `replace` while autoscaling, or somebody else, has the lock.
 
+use std::time::Duration;
+
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{Lock, Nonce, Presence};
 use jiff::Timestamp;
@@ -182,7 +184,10 @@ fn the_work_of_a_person_is_not_waited_for() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_release_is_not_waited_for() {
-    let site = Site::new(2, "");
+    // The canary never boots, so the release cannot end before it is interrupted.
+    let mut account = scenario(2, 0.4);
+    account.boot.time = Duration::from_secs(3600);
+    let site = Site::of(account, "");
     let mut release = site.start("deploy a --yes");
     release.wait_for("Release started");
     release.interrupt();
