@@ -254,10 +254,13 @@ impl Topic {
         }
     }
 
-    /// Returns what the next recovery continues.
-    pub(super) fn of_recovery(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
-        let member = *observation.next_to_recover().first()?;
-        Some(match member.stage() {
+    /// Returns what a recovery of this droplet continues.
+    pub(super) fn of_recovery(
+        member: &Member,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Self {
+        match member.stage() {
             Stage::InService | Stage::Out(_) | Stage::Off => Self::Return,
             Stage::Creating | Stage::Joining | Stage::Abandoned
                 if member.scaling_record(spec).is_some() =>
@@ -267,7 +270,7 @@ impl Topic {
             _ if observation.releasing.is_some() => Self::ReleaseStep,
             Stage::Creating | Stage::Joining | Stage::Abandoned => Self::Addition,
             Stage::Leaving | Stage::Finishing => Self::Removal,
-        })
+        }
     }
 
     pub(crate) fn is_of_scaling(self) -> bool {

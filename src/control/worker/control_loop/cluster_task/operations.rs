@@ -21,7 +21,7 @@ use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{Advice, DropletId, Observation, Work};
+use crate::model::cluster::{Advice, DropletId, Member, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -263,9 +263,10 @@ impl ClusterTask<'_> {
         let mut event = NewEvent::from(EventKind::OperationStarted { kind, droplet, reason });
         if kind.is_recovery()
             && let Some(seen) = self.state.observation()
+            && let Some(member) = find_recovered(seen)
         {
-            event.topic = Topic::of_recovery(seen, &self.state.spec);
-            event.tie_to(seen.next_to_recover().first().copied());
+            event.topic = Some(Topic::of_recovery(member, seen, &self.state.spec));
+            event.tie_to(Some(member));
         }
         self.log(event);
     }
@@ -385,6 +386,13 @@ impl ClusterTask<'_> {
         }
         self.schedule();
     }
+}
+
+/// Returns the first droplet of a recovery that starts now. A replacement reads the cluster itself, so it
+/// can know that a new clone is ready before this observation does.
+fn find_recovered(observation: &Observation) -> Option<&Member> {
+    let due = observation.next_to_recover().first().copied();
+    due.or_else(|| observation.members.iter().find(|member| member.is_being_added()))
 }
 
 /// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.
