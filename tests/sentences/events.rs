@@ -49,6 +49,7 @@ pub fn events() -> Vec<Example> {
         EventKind::Configured,
         EventKind::ConfigurationProblem(s("dropscale.toml: `max` must be at least `min`").into()),
         EventKind::OperationRefused { kind, droplet, refusal: Refusal::DropletLimit { limit: 10 } },
+        EventKind::OperationPostponed { kind, droplet },
         EventKind::OperationDropped(kind),
         EventKind::OperationCrashed(s("task 7 panicked")),
         EventKind::TaskCrashed(s("task 7 panicked")),
