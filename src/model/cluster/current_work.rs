@@ -386,12 +386,12 @@ impl Observation {
         let failing_since = member.failing_since.unwrap_or(record.at);
         let is_explained = match record.end {
             None => self.is_running(record),
-            // This process can learn of a passed check later than the operation did.
-            Some(end) if end.result == WorkResult::Done => failing_since <= end.at,
             // Nobody has seen the droplet pass, so its first results can still be bad.
-            Some(end) if end.result == WorkResult::Unchecked => {
+            Some(end) if record.may_be_unchecked() => {
                 elapsed(end.at, failing_since) <= timing.metrics_step
             }
+            // This process can learn of a passed check later than the operation did.
+            Some(end) if end.result == WorkResult::Done => failing_since <= end.at,
             Some(_) => false,
         };
 

@@ -256,6 +256,16 @@ impl WorkRecord {
         }
     }
 
+    /// Returns true if the work has succeeded, perhaps without a new result of the health check. After a
+    /// command, a recovery accepts an earlier result.
+    pub(crate) fn may_be_unchecked(&self) -> bool {
+        match self.end.map(|end| end.result) {
+            Some(WorkResult::Unchecked) => true,
+            Some(WorkResult::Done) => self.task == Task::Recover,
+            _ => false,
+        }
+    }
+
     pub(crate) fn is_failure_of(&self, scaling: &ScalingRecord) -> bool {
         self.task == Task::Add && self.at == scaling.at
     }
