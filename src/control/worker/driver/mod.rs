@@ -89,9 +89,12 @@ impl From<Refusal> for DriverError {
 }
 
 /// Pursues goals on one cluster, one after another.
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Driver<'a> {
     pub(super) controller: &'a mut Controller,
     pub(super) say: MessageSink<'a>,
+    /// Whether a message precedes some operations. A caller that logs their starts needs none.
+    pub(crate) announces_operations: bool,
     report: Reporter,
     stop: CancellationToken,
     /// Cancelled if an operation releases the lock before its end.
@@ -156,6 +159,7 @@ impl<'a> Driver<'a> {
         Self {
             controller,
             say,
+            announces_operations: true,
             report,
             stop,
             unlocked: CancellationToken::new(),
@@ -429,7 +433,9 @@ impl<'a> Driver<'a> {
         due: &NextOperation,
         observation: &Observation,
     ) -> Result<bool, DriverError> {
-        if let Some(text) = &due.announcement {
+        if self.announces_operations
+            && let Some(text) = &due.announcement
+        {
             self.report_once(text, text);
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;

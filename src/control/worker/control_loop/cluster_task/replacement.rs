@@ -122,6 +122,7 @@ impl ClusterTask<'_> {
             };
 
             let mut driver = Driver::new(&mut controller, &say, report, shared.stopped.clone());
+            driver.announces_operations = false;
             let end = driver.replace_clone(&mut replacement, &begin).await;
 
             let observation = driver.observation.as_deref();
