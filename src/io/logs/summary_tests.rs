@@ -361,6 +361,18 @@ fn messages_about_calls_to_a_backend_hide_no_failure() {
         lines.push(("app_log", end));
         let total = summarise_formats(&lines, 5, 500..600).total;
         assert_eq!((total.requests, total.failed), (200, 40), "{calls}");
-        assert_eq!(summarise_formats(&lines, 1, 500..600).total.failed, 200, "{calls}");
     }
+
+    // In an outage, some of the calls fail too.
+    let failing_call = call.replace(":200", ":%s");
+    let failed = end.replace("%s", "500");
+    let lines = [("app_log", &*failing_call), ("app_log", call), ("app_log", &failed)];
+    let total = summarise_formats(&lines, 20, 500..600).total;
+    assert_eq!((total.requests, total.failed), (200, 200));
+
+    // The calls can also be what has the known name for its status.
+    let named_call = call.replace("response_code", "status");
+    let unnamed_end = end.replace("status", "response_code");
+    let lines = [("app_log", &*named_call), ("app_log", &unnamed_end), ("app_log", &unnamed_end)];
+    assert_eq!(summarise_formats(&lines, 5, 500..600).total.failed, 80);
 }

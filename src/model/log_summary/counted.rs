@@ -19,6 +19,9 @@ const MIN_SHARE_WITH_STATUS: f64 = 0.4;
 /// The share of a log's records that must name their status for the others to be mere messages.
 const MIN_SHARE_WITH_NAMED_STATUS: f64 = 0.05;
 
+/// How many records with a status an application usually adds to that of a failed request, at most.
+const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
+
 /// What one droplet has logged in the period.
 #[derive(Clone)]
 pub(super) struct DropletLog<'a> {
@@ -161,26 +164,37 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
 struct RecordKinds {
     named: Counts,
     others: Counts,
-    /// Whether some of the other records have a text.
-    has_messages: bool,
+    /// How many of the other records have a text.
+    messages: usize,
 }
 
 impl RecordKinds {
     /// Returns true if the other records are the requests, and the named ones only add to a few.
     fn are_others_requests(&self) -> bool {
-        if self.others.with_status <= self.named.with_status {
-            return false;
-        }
-        // Messages may be about calls to a backend, so they must not hide the failures of the named ones.
-        !self.has_messages || (!self.are_named_requests() && self.others.failed > 0)
+        self.others.with_status > self.named.with_status && !self.are_others_messages()
+    }
+
+    fn are_others_messages(&self) -> bool {
+        self.messages as f64 > self.others.requests as f64 / 2.0
     }
 
     /// Returns true if the named records are the requests. Without a success, they may be error messages.
     fn are_named_requests(&self) -> bool {
         let Self { named, others, .. } = self;
         let records = named.requests + others.requests;
-        named.with_status > named.failed + named.unanswered
-            && named.with_status as f64 >= MIN_SHARE_WITH_NAMED_STATUS * records as f64
+        if (named.with_status as f64) < MIN_SHARE_WITH_NAMED_STATUS * records as f64 {
+            return false;
+        }
+
+        let has_success = named.with_status > named.failed + named.unanswered;
+        if others.with_status <= named.with_status {
+            return has_success;
+        }
+        // Either kind may be about calls to a backend, so the others only go if that hides no failures.
+        if has_success {
+            return named.failed >= others.failed;
+        }
+        named.failed > others.failed * MAX_ERROR_MESSAGES_PER_FAILURE
     }
 }
 
@@ -189,7 +203,7 @@ fn remove_messages(droplets: &mut [DropletLog]) {
     let mut by_log = BTreeMap::<NameId, RecordKinds>::new();
     for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
         let kinds = by_log.entry(record.name(Field::Log)).or_default();
-        kinds.has_messages |= request.is_message;
+        kinds.messages += usize::from(request.is_message);
         let counts = if request.may_be_message { &mut kinds.others } else { &mut kinds.named };
         counts.count(request.outcome);
     }
