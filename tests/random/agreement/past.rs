@@ -114,6 +114,8 @@ fn is_end_of_replacement(row: &Row, story: &Story, truth: &Truth) -> bool {
             && story.own == Some(operation.process)
             && operation.ended_at.as_second() == row.at.as_second()
             && row.claim.counts.is_none()
+            && row.claim.host.is_none()
+            && row.claim.names.iter().any(|name| operation.has_droplet(name))
     })
 }
 
