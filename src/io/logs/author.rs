@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::LogLine;
 use super::request::Request;
-use crate::model::log_summary::Layer;
+use crate::model::log_summary::{Layer, LineKind};
 
 const PROXIES: [&str; 4] = ["nginx", "caddy", "traefik", "haproxy"];
 
@@ -58,6 +58,7 @@ pub(super) fn layer(line: &LogLine, request: &Request) -> Layer {
         _ if !request.has_server_format => Layer::Application,
         name if PROXIES.contains(&name) => Layer::Proxy,
         "apache2" | "httpd" => Layer::Apache,
+        _ if matches!(request.kind, LineKind::Message | LineKind::Call) => Layer::Application,
         _ if is_behind_proxy(line, request) => Layer::Application,
         _ => Layer::OtherServer,
     }

@@ -376,3 +376,78 @@ fn messages_about_calls_to_a_backend_hide_no_failure() {
     let lines = [("app_log", &*named_call), ("app_log", &unnamed_end), ("app_log", &unnamed_end)];
     assert_eq!(summarise_formats(&lines, 5, 500..600).total.failed, 80);
 }
+
+/// What applications log about their calls to other services. `%c` is the status of the call.
+const CALLS: [&str; 5] = [
+    r#"{"time":"@","method":"GET","url":"http://stock.example/a","response_code":%c}"#,
+    r#"{"time":"@","method":"GET","url":"https://stock.example/a","Status":%c,"msg":"called"}"#,
+    r#"{"time":"@","req":{"method":"GET","url":"/cart"},"err":{"status":%c},"msg":"fell back"}"#,
+    r#"{"time":"@","method":"GET","path":"/cart","error":"S3 StatusCode: %c","msg":"not cached"}"#,
+    r#"{"time":"@","method":"GET","path":"/cart","exception":{"code":%c},"msg":"fell back"}"#,
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
+
+    #[test]
+    fn calls_to_other_services_change_no_count(
+        name in prop::sample::select(&["status", "response_code"][..]),
+        nth in prop::sample::select(&[1_u32, 5, 1000][..]),
+        calls in prop::collection::vec(
+            (
+                prop::sample::select(&["app_log", "calls_log"][..]),
+                prop::sample::select(&CALLS[..]),
+                prop::sample::select(&["200", "503", "%s"][..]),
+            ),
+            1..5,
+        ),
+    ) {
+        let end = format!(r#"{{"time":"@","method":"GET","path":"/cart","{name}":%s}}"#);
+        let calls: Vec<_> =
+            calls.iter().map(|(log, call, status)| (*log, call.replace("%c", status))).collect();
+        let mut lines: Vec<_> = calls.iter().map(|(log, call)| (*log, call.as_str())).collect();
+        lines.push(("app_log", &end));
+
+        let total = summarise_formats(&lines, nth, 500..600).total;
+        prop_assert_eq!((total.requests, total.failed), (200, 200 / nth as usize));
+    }
+}
+
+#[test]
+fn requests_may_look_like_calls_if_nothing_else_is_logged() {
+    let whole_url = CALLS[0].replace("%c", "%s");
+    let with_error = r#"{"time":"@","msg":"done","method":"GET","path":"/","code":%s,"error":"x"}"#;
+    for format in [&whole_url, with_error] {
+        let total = summarise_formats(&[("app_log", format)], 5, 500..600).total;
+        assert_eq!((total.requests, total.failed), (200, 40), "{format}");
+    }
+}
+
+#[test]
+fn one_good_call_for_each_request_does_not_halve_an_outage() {
+    let end = r#"{"time":"@","method":"GET","path":"/cart","status":500}"#;
+    for result in [r#""response_code":200"#, r#""upstream":{"status":200}"#] {
+        let call = format!(r#"{{"time":"@","msg":"called","method":"GET","url":"/a",{result}}}"#);
+        let total = summarise_formats(&[("app_log", &call), ("app_log", end)], 1, 500..600).total;
+        assert_eq!((total.requests, total.failed), (200, 200), "{result}");
+    }
+}
+
+#[test]
+fn the_messages_of_an_application_do_not_hide_the_requests_of_its_killed_workers() {
+    let mut output = String::new();
+    for second in 0..PERIOD_S {
+        let status = if second % 5 == 0 { 500 } else { 200 };
+        let line = access(second, "GET /", status, BROWSER, "-");
+        writeln!(output, "==> /srv/gunicorn.log <==\n{line}").unwrap();
+        if status == 200 {
+            let message = serde_json::json!({
+                "timestamp": Timestamp::from_second(second).unwrap(),
+                "request": "GET /", "code": 200, "event": "request_finished", "ip": "192.0.2.1",
+            });
+            writeln!(output, "==> /srv/json.log <==\n{message}").unwrap();
+        }
+    }
+    let total = summarise(&LogSource::Files(Vec::new()), [output]).total;
+    assert_eq!((total.requests, total.failed), (200, 40));
+}

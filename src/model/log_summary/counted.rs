@@ -9,15 +9,15 @@ use super::names::{NameId, Names};
 use super::paths::{Detail, PathRows};
 use super::silence::find_silences;
 use super::tally::{Field, Record, Tally};
-use super::{Counts, Layer, LayerCounts, Outcome, Period, RequestFacts, fold};
+use super::{Counts, Layer, LayerCounts, LineKind, Outcome, Period, RequestFacts, fold};
 use crate::model::cluster::DropletId;
 
 /// The share of a log's requests that must have a status for any of them to be believed. It is below
 /// half because a container can write each request in two formats.
 const MIN_SHARE_WITH_STATUS: f64 = 0.4;
 
-/// The share of a log's records that must name their status for the others to be mere messages.
-const MIN_SHARE_WITH_NAMED_STATUS: f64 = 0.05;
+/// The share of the records that must be surer signs of a request for the others to be left out.
+const MIN_SHARE_OF_SURER_RECORDS: f64 = 0.05;
 
 /// How many records with a status an application usually adds to that of a failed request, at most.
 const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
@@ -68,6 +68,7 @@ pub(super) struct Counted<'a> {
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
         let mut droplets = choose_requests(tally);
+        remove_calls(&mut droplets);
         remove_messages(&mut droplets);
         forget_rare_statuses(&mut droplets);
         remove_copies(&mut droplets);
@@ -159,12 +160,31 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
     droplets
 }
 
+/// Removes the calls to other services, which can have a log of their own. If hardly anything else
+/// has a status, they are the requests.
+fn remove_calls(droplets: &mut [DropletLog]) {
+    let requests = || droplets.iter().flat_map(DropletLog::requests).map(|(_, request)| request);
+    let is_surer = |request: &RequestFacts| {
+        request.kind != LineKind::Call
+            && request.outcome != Outcome::Unknown
+            && !request.is_in_error_message
+    };
+    let surer = requests().filter(is_surer).count();
+    if (surer as f64) < MIN_SHARE_OF_SURER_RECORDS * requests().count() as f64 {
+        return;
+    }
+
+    for droplet in droplets {
+        droplet.retain_requests(|_, request| request.kind != LineKind::Call);
+    }
+}
+
 /// The records of a log, by whether their status has one of the known names.
 #[derive(Default)]
 struct RecordKinds {
     named: Counts,
     others: Counts,
-    /// How many of the other records have a text.
+    /// How many of the other records are messages or calls.
     messages: usize,
 }
 
@@ -182,19 +202,16 @@ impl RecordKinds {
     fn are_named_requests(&self) -> bool {
         let Self { named, others, .. } = self;
         let records = named.requests + others.requests;
-        if (named.with_status as f64) < MIN_SHARE_WITH_NAMED_STATUS * records as f64 {
+        if (named.with_status as f64) < MIN_SHARE_OF_SURER_RECORDS * records as f64 {
             return false;
         }
 
         let has_success = named.with_status > named.failed + named.unanswered;
-        if others.with_status <= named.with_status {
-            return has_success;
-        }
-        // Either kind may be about calls to a backend, so the others only go if that hides no failures.
+        // Either kind may be about calls to a backend, so a majority only goes if that hides no failures.
         if has_success {
-            return named.failed >= others.failed;
+            return others.with_status <= named.with_status || named.failed >= others.failed;
         }
-        named.failed > others.failed * MAX_ERROR_MESSAGES_PER_FAILURE
+        others.with_status > 0 && named.failed > others.failed * MAX_ERROR_MESSAGES_PER_FAILURE
     }
 }
 
@@ -203,15 +220,16 @@ fn remove_messages(droplets: &mut [DropletLog]) {
     let mut by_log = BTreeMap::<NameId, RecordKinds>::new();
     for (record, request) in droplets.iter().flat_map(DropletLog::requests) {
         let kinds = by_log.entry(record.name(Field::Log)).or_default();
-        kinds.messages += usize::from(request.is_message);
-        let counts = if request.may_be_message { &mut kinds.others } else { &mut kinds.named };
+        kinds.messages += usize::from(matches!(request.kind, LineKind::Message | LineKind::Call));
+        let is_named = request.kind == LineKind::Named;
+        let counts = if is_named { &mut kinds.named } else { &mut kinds.others };
         counts.count(request.outcome);
     }
 
     for droplet in droplets {
         droplet.retain_requests(|record, request| match by_log.get(&record.name(Field::Log)) {
-            Some(kinds) if kinds.are_others_requests() => request.may_be_message,
-            Some(kinds) if kinds.are_named_requests() => !request.may_be_message,
+            Some(kinds) if kinds.are_others_requests() => request.kind != LineKind::Named,
+            Some(kinds) if kinds.are_named_requests() => request.kind == LineKind::Named,
             _ => true,
         });
     }

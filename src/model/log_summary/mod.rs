@@ -71,7 +71,6 @@ pub struct LineFacts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
@@ -79,15 +78,26 @@ pub struct RequestFacts {
     pub is_in_error_message: bool,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
-    /// Whether the line is a record without a known name for its status, as a message about a
-    /// request is.
-    pub may_be_message: bool,
-    /// Whether such a record also has a text, as an application's message about a call does.
-    pub is_message: bool,
+    pub kind: LineKind,
     /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
     /// A hash of the path before folding, which identifies the same request in another log.
     pub path_hash: u16,
+}
+
+/// How surely a line is the one that reports a visitor's request. Applications also log their steps
+/// and their calls to other services, each with a method and a target.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LineKind {
+    /// A line in a known format, or a record with a known name for its status.
+    #[default]
+    Named,
+    /// Any other record, such as that of Envoy.
+    Unnamed,
+    /// Such a record with a text, as applications write it.
+    Message,
+    /// Such a record with a whole URL, which a client needs, but servers rarely log.
+    Call,
 }
 
 impl LineFacts {

@@ -24,6 +24,7 @@ use super::formats::{
 };
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
+use crate::model::log_summary::LineKind;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
@@ -38,7 +39,6 @@ const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Request<'a> {
     pub method: Option<Cow<'a, str>>,
     /// The path with its query.
@@ -57,8 +57,7 @@ pub(crate) struct Request<'a> {
     pub has_custom_format: bool,
     /// Whether the line is a record without a known name for the status, as the row of a report is.
     pub may_be_report: bool,
-    /// Whether such a record also has a text, as an application's message about a call does.
-    pub is_message: bool,
+    pub kind: LineKind,
     stamp: Option<Stamp>,
 }
 
@@ -269,7 +268,7 @@ impl Request<'_> {
             has_server_format: self.has_server_format,
             has_custom_format: self.has_custom_format,
             may_be_report: self.may_be_report,
-            is_message: self.is_message,
+            kind: self.kind,
             stamp: self.stamp,
         }
     }

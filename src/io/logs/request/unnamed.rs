@@ -5,8 +5,12 @@ use reqwest::StatusCode;
 use serde_json::{Map, Value};
 
 use super::{Request, find_status};
+use crate::model::log_summary::LineKind;
 
 const MESSAGE_KEYS: [&str; 5] = ["msg", "message", "event", "@m", "@mt"];
+
+/// A status in these fields is that of a failed call, which the request may have survived.
+const ERROR_KEYS: [&str; 3] = ["err", "error", "exception"];
 
 /// The more of these a name contains, the more likely its field is the status.
 const STATUS_WORDS: [&str; 4] = ["status", "code", "resp", "http"];
@@ -26,24 +30,41 @@ struct Candidate {
 /// Completes a record that has a method and a target. Returns `None` for a message without a status,
 /// which only mentions its request.
 pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Request<'a>> {
-    request.status = find_status(json);
+    let mut fields: Map<String, Value> = serde_json::from_str(json).ok()?;
+    let has_text = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
+    request.kind = if request.target.as_deref().is_some_and(is_whole_url) {
+        LineKind::Call
+    } else if has_text {
+        LineKind::Message
+    } else {
+        LineKind::Unnamed
+    };
+
+    let all_fields = fields.len();
+    fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
+    request.status = if fields.len() == all_fields {
+        find_status(json)
+    } else {
+        find_status(&serde_json::to_string(&fields).ok()?)
+    };
     if request.status.is_some() {
         return Some(request);
     }
 
-    let fields: Map<String, Value> = serde_json::from_str(json).ok()?;
-    let is_message = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
     let mut candidates = Vec::new();
     collect_candidates(&fields, &mut candidates);
-    if is_message {
+    if has_text {
         // A message can have any number, such as that of the items that were loaded.
         candidates.retain(|candidate| candidate.hints > 0);
     }
 
     request.status = choose(&candidates);
     request.may_be_report = true;
-    request.is_message = is_message;
-    (request.status.is_some() || !is_message).then_some(request)
+    (request.status.is_some() || !has_text).then_some(request)
+}
+
+fn is_whole_url(target: &str) -> bool {
+    target.starts_with("http://") || target.starts_with("https://")
 }
 
 fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
