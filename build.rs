@@ -9,7 +9,7 @@ fn main() {
     // Debug builds leave the commit out, or each commit would recompile the crate and its tests.
     let optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let detail = if optimised { read_commit() } else { Some("debug build".to_owned()) };
-    let suffix = detail.map(|detail| format!(" ({detail})")).unwrap_or_default();
+    let suffix = detail.map_or_default(|detail| format!(" ({detail})"));
     println!("cargo::rustc-env=DROPSCALE_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
 }
 

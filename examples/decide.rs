@@ -26,7 +26,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 /// How long the CPU usage is kept.
-const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+const LOOKBACK: Duration = Duration::from_mins(90);
 
 #[derive(Deserialize)]
 struct Input {

@@ -105,7 +105,7 @@ fn the_maximum_is_respected_and_named_as_the_cause() {
         &Policy { max: 3, mode: ScalingMode::Advise, ..policy(60.0) },
     );
     assert_eq!(outcome.serving.iter().flatten().max(), Some(&3));
-    assert!(outcome.overloaded > Duration::from_secs(6 * 3600));
+    assert!(outcome.overloaded > Duration::from_hours(6));
     assert!(outcome.overloaded_at_maximum > outcome.overloaded * 9 / 10);
 }
 

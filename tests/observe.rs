@@ -77,7 +77,7 @@ impl Stage {
     }
 }
 
-const DAYS: Duration = Duration::from_secs(7 * 86_400);
+const DAYS: Duration = Duration::from_hours(7 * 24);
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]

@@ -19,7 +19,7 @@ use crate::sample::{pairs, sample};
 const EPOCH: i64 = 1_780_000_000;
 
 /// Longer than setting up a cluster takes.
-const PATIENCE: Duration = Duration::from_secs(3 * 3600);
+const PATIENCE: Duration = Duration::from_hours(3);
 
 struct Account {
     world: SharedWorld,

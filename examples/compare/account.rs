@@ -1,7 +1,6 @@
 //! The simulated account of one run, and its API on a local port.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -101,10 +100,10 @@ impl Account {
     }
 
     /// Moves the clock to the next sample whenever an operation waits for one. It never returns.
-    pub async fn skip_waits_for_samples(&self) -> Infallible {
+    pub async fn skip_waits_for_samples(&self) -> ! {
         let step = self.world.with(|world| world.scenario().metrics.step);
         if step <= LONGEST_REAL_WAIT {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
 
         loop {

@@ -193,7 +193,7 @@ fn read(
     environment: &Environment,
     clusters: Clusters,
 ) -> Result<Config, ConfigErrors> {
-    let name = path.map(Path::to_string_lossy).unwrap_or_default();
+    let name = path.map_or_default(Path::to_string_lossy);
     let file = SourceFile::new(&name, text);
     let (root, syntax_errors) = DeTable::parse_recoverable(text);
     let mut input = Input::new(&file, Some(root.get_ref()), None, Some(environment));

@@ -59,7 +59,7 @@ impl Recording {
         let (recorded, source) = trace::read(file, &options)
             .map_err(|error| format!("the trace {shown}: {}", error.explain(format_setting)))?;
 
-        let start = recorded.samples.first().map(|sample| sample.at).unwrap_or_default();
+        let start = recorded.samples.first().map_or_default(|sample| sample.at);
         let since_start = |sample: &Sample| (elapsed(start, sample.at).as_secs_f64(), sample.value);
         let samples: Vec<(f64, f64)> = recorded.samples.iter().map(since_start).collect();
         let length = samples.last().map_or(0.0, |(end, _)| end + recorded.step.as_secs_f64());

@@ -174,7 +174,7 @@ pub struct SnapshotConfig {
 
 impl Default for SnapshotConfig {
     fn default() -> Self {
-        Self { age: None, region: None, min_disk: None, time: Duration::from_secs(900) }
+        Self { age: None, region: None, min_disk: None, time: Duration::from_mins(15) }
     }
 }
 
@@ -322,7 +322,7 @@ impl Default for MetricsConfig {
             step: Duration::from_secs(120),
             lag: Duration::from_secs(20),
             load_smoothing: Duration::from_secs(60),
-            retention: Duration::from_secs(7 * 86_400),
+            retention: Duration::from_hours(7 * 24),
             past: Duration::ZERO,
             silent: 0.0,
         }

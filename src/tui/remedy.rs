@@ -44,7 +44,7 @@ impl<'a> Context<'a> {
     ) -> Option<Instruction> {
         if let Some(RemedyKey { action, key, droplet }) = self.key_for(remedy) {
             let unreached = droplet.filter(|it| target_of(action) != Some(it.id));
-            let remark = unreached.map(|it| format!(" (select {})", it.name)).unwrap_or_default();
+            let remark = unreached.map_or_default(|it| format!(" (select {})", it.name));
             return Some(Instruction { verb: "press", input: key, remark });
         }
         Some(Instruction { verb: "type", input: self.palette_line(remedy)?, remark: String::new() })

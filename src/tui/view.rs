@@ -264,7 +264,7 @@ impl<'a> Context<'a> {
     /// Gives the commands in a text the flags that they need in a shell.
     pub fn complete(&self, message: impl Into<Advice>) -> String {
         let configured = self.config.and_then(|config| config.clusters.get(self.settings.cluster));
-        let variables = configured.map(VariableSettings::of).unwrap_or_default();
+        let variables = configured.map_or_default(VariableSettings::of);
         variables.redirect(message.into()).with_flags(&self.command_flags()).plain()
     }
 
@@ -315,12 +315,12 @@ pub struct Settings {
 impl Settings {
     /// The time ranges of charts, with their names.
     pub(crate) const RANGES: [(&'static str, Duration); 6] = [
-        ("15m", Duration::from_secs(15 * 60)),
+        ("15m", Duration::from_mins(15)),
         ("1h", Duration::from_secs(3600)),
-        ("4h", Duration::from_secs(4 * 3600)),
-        ("12h", Duration::from_secs(12 * 3600)),
-        ("24h", Duration::from_secs(24 * 3600)),
-        ("7d", Duration::from_secs(7 * 24 * 3600)),
+        ("4h", Duration::from_hours(4)),
+        ("12h", Duration::from_hours(12)),
+        ("24h", Duration::from_hours(24)),
+        ("7d", Duration::from_hours(7 * 24)),
     ];
 
     /// Returns the columns of the droplet table after the name.

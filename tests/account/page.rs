@@ -35,7 +35,7 @@ struct Visit {
 fn account() -> Scenario {
     let mut scenario = Scenario::named("account").unwrap();
     // A week is enough, and takes less time to generate.
-    scenario.metrics.past = Duration::from_secs(7 * 86_400);
+    scenario.metrics.past = Duration::from_hours(7 * 24);
     scenario
 }
 

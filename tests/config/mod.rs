@@ -149,7 +149,7 @@ fn a_setting_can_be_given_without_those_that_must_fit_it() {
     let timing = |more: &str| {
         parse_str(&format!("{text}\n{more}\n"), "my.toml").unwrap().cluster().spec.timing.clone()
     };
-    assert_eq!(timing("timing.backoff = '5h'").backoff_max, Duration::from_secs(5 * 3600));
+    assert_eq!(timing("timing.backoff = '5h'").backoff_max, Duration::from_hours(5));
     assert_eq!(timing("timing.backoff_max = '30s'").backoff, Duration::from_secs(30));
     assert_eq!(timing("timing.metrics_step = '5m'").metrics_window, Duration::from_secs(600));
 }
@@ -258,7 +258,7 @@ fn every_setting_in_the_file_is_applied() {
     assert_eq!((web.policy.min, web.policy.max, web.auto), (2, 2, true));
     assert_eq!(web.policy.scaling_interval, Duration::from_secs(90));
     assert_eq!(setting(&web.settings, "scaling_interval").value, "90s");
-    assert_eq!(web.policy.stale_after, Duration::from_secs(900));
+    assert_eq!(web.policy.stale_after, Duration::from_mins(15));
     assert_eq!(web.policy.scale_up, [(Metric::Cpu, 75.0), (Metric::ResponseTime, 400.0)].into());
     assert_eq!(
         web.policy.scale_down,
@@ -307,7 +307,7 @@ fn limits_for_certain_times_targets_and_spending_are_read() {
     assert_eq!((policy.mode, policy.forecast), (ScalingMode::UpOnly, ForecastMode::Advise));
     assert_eq!((policy.max_step, policy.max_monthly_cost), (Some(3), Some(250)));
     let delays = (policy.stabilization_up, policy.stabilization_down);
-    assert_eq!(delays, (Duration::from_secs(60), Duration::from_secs(900)));
+    assert_eq!(delays, (Duration::from_secs(60), Duration::from_mins(15)));
     assert_eq!(
         setting(settings, "schedule").value,
         "Mon-Fri 08:00 min 4 max 12, Sat,Sun 10:30 max 3, 22:00 min 1"

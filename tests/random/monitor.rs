@@ -13,10 +13,10 @@ use dropscale::worker::ClusterSetup;
 use super::promises::{self, Breach, DeletedDroplet, DeletedSnapshot, RemainingDroplet};
 
 /// The API can take three samples to show that a droplet has failed or recovered.
-pub const HEALTH_DELAY: Duration = Duration::from_secs(6 * 60);
+pub const HEALTH_DELAY: Duration = Duration::from_mins(6);
 
 /// No operation without a fault takes this long.
-pub const LONGEST_OPERATION: Duration = Duration::from_secs(15 * 60);
+pub const LONGEST_OPERATION: Duration = Duration::from_mins(15);
 
 const ADDITION_TAGS: [&str; 2] = ["dropscale:pending:", "dropscale:adding:"];
 const REMOVAL_TAGS: [&str; 2] = ["dropscale:draining:", "dropscale:finishing:"];

@@ -24,7 +24,7 @@ fn id(bench: &Bench, name: &str) -> DropletId {
 
 #[track_caller]
 fn text(operation: &OperationState) -> String {
-    operation.outcome.as_ref().map(Outcome::text).unwrap_or_default().plain()
+    operation.outcome.as_ref().map_or_default(Outcome::text).plain()
 }
 
 fn is_attached(bench: &Bench, name: &str) -> bool {

@@ -156,7 +156,7 @@ async fn a_new_droplet_that_cannot_be_found_for_minutes_is_not_forgotten() {
                 "{lag}: it may still appear: {again:#?}"
             );
         }
-        tokio::time::sleep(Duration::from_secs(900)).await;
+        tokio::time::sleep(Duration::from_mins(15)).await;
         bench.settle().await;
         bench.check_settled(lag);
     }

@@ -40,7 +40,7 @@ async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
          both machines"
     );
     assert!(texts(&mut other).await.contains(&limits));
-    sleep(Duration::from_secs(46 * 60)).await;
+    sleep(Duration::from_mins(46)).await;
     let texts = texts(&mut other).await;
     assert!(
         texts.iter().any(|text| text.starts_with("nothing has scaled this cluster since ")),

@@ -135,7 +135,7 @@ async fn fault_29_a_silent_agent_is_reported_and_does_not_prevent_scaling_up() {
         world.set_agent(id, false);
         world.scale_load(7.0);
     });
-    tokio::time::sleep(Duration::from_secs(1200)).await;
+    tokio::time::sleep(Duration::from_mins(20)).await;
     let observation = look(&bench, &[Metric::Load]).await;
     let found = findings(&observation, &bench.spec, &bench.policy);
     assert!(
@@ -154,7 +154,7 @@ async fn fault_30_a_droplet_without_data_is_not_in_the_average() {
         let id = world.droplets().find(|d| d.name == "web002").unwrap().id;
         world.set_agent(id, false);
     });
-    tokio::time::sleep(Duration::from_secs(1200)).await;
+    tokio::time::sleep(Duration::from_mins(20)).await;
     let after = look(&bench, &[Metric::Load]).await.cluster_reading(Metric::Load).unwrap();
     assert_eq!((before.1, after.1), (3, 2));
     assert!((0.8..1.25).contains(&(after.0.value / before.0.value)), "{before:?} {after:?}");

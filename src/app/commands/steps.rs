@@ -233,8 +233,8 @@ fn end_repair(board: &mut Board, recovery: &OperationState) {
 }
 
 fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseState) -> String {
-    let name = clone.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-    let note = phase.note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
+    let name = clone.name.as_ref().map_or_default(|name| format!("{name}: "));
+    let note = phase.note.as_ref().map_or_default(|note| format!(" ({note})"));
     format!("{name}{}{note}", state.describe(phase.phase))
 }
 

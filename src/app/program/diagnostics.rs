@@ -235,7 +235,7 @@ fn text_line(now: Option<Timestamp>, level: &str, mut fields: Map<String, Value>
     if let Some(cluster) = fields.shift_remove("cluster") {
         parts.push(format!("{}:", unquoted(cluster)));
     }
-    parts.push(fields.shift_remove("message").map(unquoted).unwrap_or_default());
+    parts.push(fields.shift_remove("message").map_or_default(unquoted));
 
     for (name, value) in fields {
         parts.push(format!("{name}={}", unquoted(value)));

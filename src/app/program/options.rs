@@ -79,7 +79,7 @@ pub enum ColorChoice {
 
 /// Parses a duration from a second to a day.
 pub fn interval(text: &str) -> Result<Duration, String> {
-    duration_within(text, Duration::from_secs(1), Duration::from_secs(86_400))
+    duration_within(text, Duration::from_secs(1), Duration::from_hours(24))
 }
 
 pub fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {

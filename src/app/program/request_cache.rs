@@ -25,7 +25,7 @@ use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
 /// How far the cached requests may lag before they are rewritten. Until then, the newest samples
 /// are read from the API, which costs nothing extra.
-const MAX_AGE: Duration = Duration::from_secs(30 * 60);
+const MAX_AGE: Duration = Duration::from_mins(30);
 
 /// The maximum size of a cache file. A longer one is treated as damaged.
 const MAX_BYTES: u64 = 32 << 20;

@@ -30,7 +30,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 const OUTDATED_REFRESHES: u32 = 4;
 const MIN_OUTDATED: Duration = Duration::from_secs(300);
 
-const STUCK_AFTER: Duration = Duration::from_secs(900);
+const STUCK_AFTER: Duration = Duration::from_mins(15);
 
 pub struct Running {
     /// The configuration, in which this cluster is selected.

@@ -59,7 +59,7 @@ pub async fn print(
 pub fn certificate_problems(config: &Config, reviews: &watch::Receiver<Reviews>) -> Vec<Notice> {
     let reviews = reviews.borrow();
     let review = reviews.get(&config.cluster().spec.name);
-    review.map(|review| review.certificates.clone()).unwrap_or_default()
+    review.map_or_default(|review| review.certificates.clone())
 }
 
 /// Identifies a refresh. One that failed is identified by the time of the next attempt.

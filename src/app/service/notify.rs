@@ -23,7 +23,7 @@ const MIN_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(300);
 
 /// A notification that is older than this is not sent again.
-const MAX_AGE: Duration = Duration::from_secs(86_400);
+const MAX_AGE: Duration = Duration::from_hours(24);
 
 /// Sends notifications to the configured receivers.
 pub struct Notifier {

@@ -3,7 +3,6 @@
 //! `/metrics` and `/healthz` are for monitoring, and clients on this machine can read them without
 //! the secret. Every other path is the function's URL, which needs the secret if there is one.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -44,7 +43,7 @@ const MAX_CONNECTIONS: usize = 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest time for a response, which can have to wait for a scaling operation.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1800);
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(30);
 
 const MAX_BODY_BYTES: usize = 64 << 10;
 
@@ -190,7 +189,7 @@ impl Server {
         let service = service_fn(move |request| {
             let server = Arc::clone(&self);
             let trust_flag = Arc::clone(&trust_flag);
-            async move { Ok::<_, Infallible>(server.respond(request, &trust_flag).await) }
+            async move { Ok::<_, !>(server.respond(request, &trust_flag).await) }
         });
 
         let mut builder = http1::Builder::new();

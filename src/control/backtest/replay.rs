@@ -46,7 +46,7 @@ const WARM_UP_TICKS: usize = 240;
 
 /// How much of the past is kept beyond `scale_down_after` for the load, and beyond the forecast's
 /// range for the requests. A running service keeps less of both.
-const KEPT_MARGIN: Duration = Duration::from_secs(3 * 3600);
+const KEPT_MARGIN: Duration = Duration::from_hours(3);
 
 const TICKS_PER_STEP: usize = 4;
 

@@ -15,7 +15,7 @@ use crate::model::policy::{ForecastMode, Policy, Thresholds};
 const ASSUMED_PEAK_USAGE: f64 = 0.5;
 
 /// How much earlier traffic forecasts need.
-pub(crate) const LEARNING_PERIOD: Duration = Duration::from_secs(14 * 86_400);
+pub(crate) const LEARNING_PERIOD: Duration = Duration::from_hours(14 * 24);
 
 /// Where the number of requests that a droplet can handle comes from.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -15,8 +15,8 @@ use crate::util::amount::dollars;
 
 /// The period that is replayed, and the least of it that must be known. A shorter one would lack
 /// the night or the peak.
-pub const SAVINGS_PERIOD: Duration = Duration::from_secs(7 * 86_400);
-const MIN_KNOWN: Duration = Duration::from_secs(86_400);
+pub const SAVINGS_PERIOD: Duration = Duration::from_hours(7 * 24);
+const MIN_KNOWN: Duration = Duration::from_hours(24);
 
 const TARGET_PERCENT: f64 = 60.0;
 

@@ -14,7 +14,7 @@ use crate::io::cloud::digitalocean::{Client, ConnectionKind};
 use crate::model::cluster::{LabelledSeries, LoadBalancer, Observation, Sample};
 use crate::model::findings::Level;
 
-const WEEK: Duration = Duration::from_secs(7 * 86_400);
+const WEEK: Duration = Duration::from_hours(7 * 24);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 const NOTED_SHARE_OF_LIMIT: f64 = 0.7;

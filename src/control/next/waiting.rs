@@ -70,7 +70,7 @@ impl Situation<'_> {
         {
             return Vec::new();
         }
-        self.plan_after_arrivals(change).map(|(clones, _)| clones).unwrap_or_default()
+        self.plan_after_arrivals(change).map_or_default(|(clones, _)| clones)
     }
 
     /// Keeps an operation that gives way from taking a person's turn.

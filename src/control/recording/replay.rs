@@ -255,7 +255,7 @@ impl<'a> DropletValues<'a> {
     ) -> Self {
         Self {
             from_api: history.droplets.get(&DropletId(id)).and_then(|all| all.get(&metric)),
-            recorded: recording.metrics.get(&(id, metric)).map(Series::samples).unwrap_or_default(),
+            recorded: recording.metrics.get(&(id, metric)).map_or_default(Series::samples),
         }
     }
 
@@ -273,7 +273,7 @@ impl<'a> DropletValues<'a> {
 
     /// Returns the times of the first and the last sample.
     fn period(&self) -> Option<[Timestamp; 2]> {
-        let sources = [self.from_api.map(Series::samples).unwrap_or_default(), self.recorded];
+        let sources = [self.from_api.map_or_default(Series::samples), self.recorded];
         let first_at = sources.iter().filter_map(|samples| Some(samples.first()?.at)).min()?;
         let last_at = sources.iter().filter_map(|samples| Some(samples.last()?.at)).max()?;
         Some([first_at, last_at])

@@ -40,7 +40,7 @@ pub(super) fn combine(
 ) -> BTreeMap<Metric, Series> {
     let mut all = recording.traffic.clone();
     for (metric, from_api) in of_history(history) {
-        let recorded = recording.traffic.get(&metric).map(Series::samples).unwrap_or_default();
+        let recorded = recording.traffic.get(&metric).map_or_default(Series::samples);
         let missing = from_api.samples().iter().filter(|sample| is_missing(sample, recorded));
         all.entry(metric).or_default().merge(missing.copied());
     }

@@ -205,7 +205,7 @@ impl ResultText {
     }
 
     fn describe(self, names: &[&Advice], version: Option<&String>) -> Advice {
-        let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
+        let version = version.map_or_default(|version| format!(" with {version}"));
         let [singular, plural] = self.texts;
         let predicate = if names.len() > 1 { plural } else { singular };
         if predicate.is_empty() {

@@ -17,7 +17,7 @@ use crate::model::cluster::{elapsed, format_duration};
 use crate::util::suggest::did_you_mean;
 
 /// How long to wait for a certificate. DigitalOcean retries an order three times, 20 minutes apart.
-const ISSUE_TIMEOUT: Duration = Duration::from_secs(65 * 60);
+const ISSUE_TIMEOUT: Duration = Duration::from_mins(65);
 /// After this time, the first attempt has probably failed.
 const USUAL_ISSUE_TIME: Duration = Duration::from_secs(180);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use crate::model::cluster::{Droplet, Image, Release, elapsed, ownership_tag};
 
 /// How long a repeated `init` reuses the snapshot of an interrupted one. A snapshot can take hours,
 /// so people may only come back the next morning.
-const RESUMABLE_FOR: Duration = Duration::from_secs(86_400);
+const RESUMABLE_FOR: Duration = Duration::from_hours(24);
 
 /// What is known about the cluster before its snapshot is chosen.
 pub(super) struct ClusterParts<'a> {

@@ -88,13 +88,13 @@ impl CloneCall {
         let droplet = &self.droplet;
         let public = droplet.addresses.iter().find(|address| address.public);
         let private = droplet.addresses.iter().find(|address| !address.public);
-        let image = droplet.image.as_ref().map(|image| image.name.clone()).unwrap_or_default();
+        let image = droplet.image.as_ref().map_or_default(|image| image.name.clone());
 
         let mut variables = vec![
             ("DROPSCALE_DROPLET", droplet.name.clone()),
             ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
-            ("DROPSCALE_PUBLIC_IP", public.map(|address| address.ip.clone()).unwrap_or_default()),
-            ("DROPSCALE_PRIVATE_IP", private.map(|address| address.ip.clone()).unwrap_or_default()),
+            ("DROPSCALE_PUBLIC_IP", public.map_or_default(|address| address.ip.clone())),
+            ("DROPSCALE_PRIVATE_IP", private.map_or_default(|address| address.ip.clone())),
             ("DROPSCALE_SNAPSHOT", image),
         ];
         if let Ok(socket) = std::env::var(AGENT_VARIABLE) {

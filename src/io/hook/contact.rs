@@ -16,7 +16,7 @@ const MIN_ATTEMPTS: u32 = 4;
 
 /// A failure also counts as lasting if logins are still paused after this time. No single pause is
 /// that long, but other hooks may have made all the attempts.
-const LONGEST_DOUBT: Duration = Duration::from_secs(900);
+const LONGEST_DOUBT: Duration = Duration::from_mins(15);
 
 /// Whether a droplet can be reached, and since when it cannot.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,6 +1,5 @@
 //! Runs the probe on a droplet over SSH, and connects again if that fails.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,11 +73,7 @@ async fn start(ssh: &Ssh, droplet: &Droplet) -> Result<RemoteProcess, SshError> 
 }
 
 /// Reports samples until the connection fails. Only one request is pending at a time.
-async fn connect(
-    ssh: &Ssh,
-    droplet: &Droplet,
-    sink: &mut LiveSink,
-) -> Result<Infallible, SshError> {
+async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<!, SshError> {
     let mut probe = start(ssh, droplet).await?;
     let mut parser = ProbeParser::default();
 

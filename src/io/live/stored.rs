@@ -81,7 +81,7 @@ impl StoredSample {
         let previous = previous.filter(|previous| previous.second + 1 == second);
         let disks = match disks {
             Some(stored) => Arc::new(stored.into_iter().map(restore_disk).collect()),
-            None => previous.map(|previous| Arc::clone(&previous.disks)).unwrap_or_default(),
+            None => previous.map_or_default(|previous| Arc::clone(&previous.disks)),
         };
         let scan = match scan {
             Some(stored) => Some(Arc::new(restore_scan(stored, second))),

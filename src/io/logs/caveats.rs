@@ -20,7 +20,7 @@ const CHECK_THE_SERVER: &str = "Check the health and the web server";
 /// How long the first requests of a new clone can take to show up in the summary.
 const FIRST_LINES_DELAY: Duration = Duration::from_secs(10);
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 impl Caveat {
     fn new(level: Level, text: impl Into<String>) -> Self {

@@ -62,7 +62,7 @@ impl Separators {
     /// Finds the separator that gives the most rows with data.
     pub fn find(head: &str) -> Self {
         // Of equally good separators, the last one wins.
-        let candidates = [b'|', b'\t', b';', b','].map(|cell| Self { cell });
+        let candidates = b"|\t;,".map(|cell| Self { cell });
         candidates
             .into_iter()
             .max_by_key(|candidate| {
@@ -350,7 +350,7 @@ impl<'a> TraceTable<'a> {
             .map(|(line, cell)| (*line, cell.as_ref()))
             .collect();
 
-        let title = time.first().map(|column| self.title(*column)).unwrap_or_default();
+        let title = time.first().map_or_default(|column| self.title(*column));
         ClockFormat::detect(&times, &title, has_series, rate_period, options)
     }
 

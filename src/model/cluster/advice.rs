@@ -307,7 +307,7 @@ impl Setting {
     }
 
     fn plain(&self) -> String {
-        let value = self.value.as_ref().map(|value| format!(" = {value}")).unwrap_or_default();
+        let value = self.value.as_ref().map_or_default(|value| format!(" = {value}"));
         match &self.cluster {
             Some(cluster) => format!("`{}{value}` in [clusters.{cluster}]", self.key),
             None => format!("`{}{value}` in the configuration", self.key),

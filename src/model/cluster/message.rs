@@ -57,7 +57,7 @@ impl Message {
     pub(crate) fn after_headline(&self) -> String {
         let remarks = self.remarks.plain();
         let sentences = remarks.strip_prefix('.');
-        sentences.map(|sentences| format!("{sentences}.")).unwrap_or_default()
+        sentences.map_or_default(|sentences| format!("{sentences}."))
     }
 
     /// Returns the text as it is shown or stored. After this, a command can get no further flags.

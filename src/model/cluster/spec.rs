@@ -144,7 +144,7 @@ impl Default for CloneSpec {
             prepare: None,
             check: None,
             drain: None,
-            drain_timeout: Duration::from_secs(6 * 3600),
+            drain_timeout: Duration::from_hours(6),
         }
     }
 }

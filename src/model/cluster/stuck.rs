@@ -13,9 +13,9 @@ use crate::util::advice::dropscale;
 
 /// A creation is overdue after this many times the usual duration, within the two limits below.
 const OVERDUE_FACTOR: u32 = 3;
-const EARLIEST_OVERDUE: Duration = Duration::from_secs(5 * 60);
+const EARLIEST_OVERDUE: Duration = Duration::from_mins(5);
 /// The usual upper limit for a creation. Restoring a large snapshot takes up to half an hour.
-const LATEST_OVERDUE: Duration = Duration::from_secs(35 * 60);
+const LATEST_OVERDUE: Duration = Duration::from_mins(35);
 
 /// How many more additions may get stuck after the first. They are billed and cannot serve.
 const MAX_EXTRA_ADDITIONS: usize = 2;

@@ -8,7 +8,7 @@ use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{Certificate, elapsed, format_duration};
 use crate::util::amount::plural;
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// How long before its expiry a custom certificate is reported. Replacing one can take weeks.
 const NOTICE: Duration = DAY.saturating_mul(30);

@@ -159,7 +159,7 @@ pub(crate) fn remind_of_clones(findings: &[Finding]) -> Vec<Advice> {
         if finding.kind != FindingKind::TakenOut || !finding.is_removable {
             continue;
         }
-        let price = finding.price.map(|it| format!(" ({}/mo)", dollars(it))).unwrap_or_default();
+        let price = finding.price.map_or_default(|it| format!(" ({}/mo)", dollars(it)));
         let deletion = Remedy::Replace(id).in_shell();
         let name = &finding.name;
         reminders

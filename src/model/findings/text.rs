@@ -33,7 +33,7 @@ pub fn group_findings<'a>(
 
 /// Returns the end of a sentence about errors that may be those of a version.
 pub(super) fn after_release(version: Option<&str>) -> String {
-    version.map(|version| format!(" after the release of {version}")).unwrap_or_default()
+    version.map_or_default(|version| format!(" after the release of {version}"))
 }
 
 /// Returns true if one line can describe both findings and their solution.

@@ -56,7 +56,7 @@ pub fn path(method: Option<&str>, target: &str) -> String {
         return STATIC_FILES.to_owned();
     }
 
-    let mut name = method.map(|method| [method, " "].concat()).unwrap_or_default();
+    let mut name = method.map_or_default(|method| [method, " "].concat());
     let start = name.len();
     for segment in path.split('/').filter(|segment| !segment.is_empty()).take(MAX_SEGMENTS) {
         name.push('/');

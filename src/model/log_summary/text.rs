@@ -83,7 +83,7 @@ impl Summary {
         } else if !lasting.is_empty() {
             let names = short_list(&lasting, |it| it.droplet.clone());
             let last = lasting.iter().filter_map(|it| it.since).max();
-            let since = last.map(|at| format!(" since {}", clock(at, zone))).unwrap_or_default();
+            let since = last.map_or_default(|at| format!(" since {}", clock(at, zone)));
             format!("{names} logged no requests{since}")
         } else if !self.gaps.unread.is_empty() {
             format!("Lines of {} are missing", short_list(&self.gaps.unread, String::clone))
@@ -214,7 +214,7 @@ impl BusyClient {
 }
 
 fn in_log(log: Option<&str>) -> String {
-    log.map(|log| format!(" in {log}")).unwrap_or_default()
+    log.map_or_default(|log| format!(" in {log}"))
 }
 
 fn clock(at: Timestamp, zone: &TimeZone) -> String {

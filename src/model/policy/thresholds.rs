@@ -175,7 +175,7 @@ impl Policy {
     /// Returns the limits that a watched group is shown with. Only a pool has any.
     pub(crate) fn watched(group: &Group, timing: &Timing) -> Self {
         let (min, max) = group.pool().and_then(|pool| pool.limits).unwrap_or_default();
-        let targets = group.pool().map(|pool| pool.targets.clone()).unwrap_or_default();
+        let targets = group.pool().map_or_default(|pool| pool.targets.clone());
         // A watched group's metrics are read less often while API requests are scarce, so they may
         // be older before they count as stale.
         Self {

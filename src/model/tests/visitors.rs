@@ -368,7 +368,7 @@ fn only_a_measured_limit_is_renewed() {
 #[test]
 fn an_old_limit_is_only_probed_off_peak() {
     let mut limit = after_one_overload().limit().unwrap();
-    limit.at -= std::time::Duration::from_secs(8 * 86_400);
+    limit.at -= std::time::Duration::from_hours(8 * 24);
     let after = |rate| Story::new(6).with_stored(&limit).fine(60, rate).fine(20, 216.0).desired();
     assert_eq!([after(100.0), after(255.0)], [6, 5]);
 }
@@ -376,7 +376,7 @@ fn an_old_limit_is_only_probed_off_peak() {
 #[test]
 fn a_probe_takes_one_droplet_at_a_time_and_ends_with_one_slow_sample() {
     let mut limit = after_one_overload().limit().unwrap();
-    limit.at -= std::time::Duration::from_secs(8 * 86_400);
+    limit.at -= std::time::Duration::from_hours(8 * 24);
     let story = Story::new(10).with_stored(&limit).fine(60, 424.0);
     assert_eq!(story.cause(), "a test of whether droplets are still full at 50 requests a second");
 

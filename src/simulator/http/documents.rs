@@ -210,7 +210,7 @@ pub fn invoice(PastInvoice { start_ms, charges }: &PastInvoice) -> Value {
 pub fn charge(charge: &Charge) -> Value {
     json!({
         "product": if charge.droplet.is_some() { "Droplets" } else { "Load Balancers" },
-        "resource_id": charge.droplet.map(|id| id.to_string()).unwrap_or_default(),
+        "resource_id": charge.droplet.map_or_default(|id| id.to_string()),
         "resource_uuid": charge.uuid.as_deref().unwrap_or_default(),
         "description": charge.description,
         "amount": format!("{:.2}", charge.amount),

@@ -113,7 +113,7 @@ fn json_response(
 ) -> Response {
     match result {
         Ok((status, document)) => {
-            let body = document.map(|json| json.to_string().into_bytes()).unwrap_or_default();
+            let body = document.map_or_default(|json| json.to_string().into_bytes());
             response(world, admission, status, "application/json", body)
         }
         Err(error) => error_response(world, admission, &error),

@@ -15,7 +15,7 @@ use crate::simulator::telemetry::{
     BalancerSample, DropletSample, LabelledSamples, Range, THINNING,
 };
 
-const ONE_DAY: Duration = Duration::from_secs(86_400);
+const ONE_DAY: Duration = Duration::from_hours(24);
 /// The last 30 seconds before each sample are simulated in small steps to catch short waves. The
 /// rest is one step.
 const FINE_STEPPED_S: i64 = 30;

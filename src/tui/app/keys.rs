@@ -119,7 +119,7 @@ impl App {
     fn navigate(&mut self, action: KeyAction) -> Option<Vec<Effect>> {
         let cluster_count = self.shared.state.clusters.len();
         let effects = match action {
-            KeyAction::Back => self.way_back().map(|back| back.effects).unwrap_or_default(),
+            KeyAction::Back => self.way_back().map_or_default(|back| back.effects),
             KeyAction::Account if self.tab() == Tab::Clusters => {
                 vec![Effect::OpenTab(Tab::Account)]
             }

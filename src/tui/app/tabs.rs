@@ -18,7 +18,7 @@ pub(super) struct WayBack {
 
 impl App {
     pub(super) fn tab(&self) -> Tab {
-        self.page().map(|page| page.tab).unwrap_or_default()
+        self.page().map_or_default(|page| page.tab)
     }
 
     fn has_details(&self) -> bool {
@@ -78,7 +78,7 @@ impl App {
 
     pub(super) fn go_home(&mut self) {
         self.shared.settings.cursor = None;
-        self.replace_tab(self.pages.first().map(|first| first.tab).unwrap_or_default(), None);
+        self.replace_tab(self.pages.first().map_or_default(|first| first.tab), None);
     }
 
     /// Shows a tab, and logs in to the droplets if it needs that.
@@ -164,7 +164,7 @@ impl App {
     }
 
     fn log_scope(&self) -> LogScope {
-        self.page().map(|page| page.view.log_scope(&self.page_context())).unwrap_or_default()
+        self.page().map_or_default(|page| page.view.log_scope(&self.page_context()))
     }
 
     pub(super) fn show_logs(&mut self, scope: LogScope) {

@@ -124,7 +124,7 @@ fn add_droplets(
     *text += "| name | ID | version | created | first failed | gone by |\n";
     *text += "|---|---|---|---|---|---|\n";
 
-    let cell = |at: Option<Timestamp>| at.map(|at| date(at, zone)).unwrap_or_default();
+    let cell = |at: Option<Timestamp>| at.map_or_default(|at| date(at, zone));
     let period = Period { end, range: elapsed(start, end) };
     for Lane { droplet, spans, gone_by, .. } in lanes_within(replay, period) {
         let first_failure =

@@ -23,7 +23,7 @@ use crate::util::amount::plural;
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Events go back at least this far, so that the last night is there in the morning.
-const MIN_RANGE: Duration = Duration::from_secs(24 * 3600);
+const MIN_RANGE: Duration = Duration::from_hours(24);
 
 /// What has left the range is forgotten this often.
 const RESTART_S: i64 = 3600;

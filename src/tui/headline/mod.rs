@@ -87,7 +87,7 @@ pub fn draw_frozen(frame: &mut Frame, area: Rect, frozen: Viewpoint<'_>) {
 pub fn named(viewpoint: Viewpoint<'_>) -> Named {
     let lead = health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint));
     let second = Action::describe(viewpoint, lead.as_ref()).row.named();
-    let first = lead.map(|lead| lead.row.named()).unwrap_or_default();
+    let first = lead.map_or_default(|lead| lead.row.named());
     Named { keys: [first.keys, second.keys].concat(), subject: first.subject.or(second.subject) }
 }
 

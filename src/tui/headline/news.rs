@@ -227,7 +227,7 @@ fn droplets_of(problem: &Notice, context: &Context) -> Vec<DropletId> {
         return vec![id];
     }
     if subject_of(problem) == Subject::Harm {
-        return context.cause().map(|cause| cause.suspects.clone()).unwrap_or_default();
+        return context.cause().map_or_default(|cause| cause.suspects.clone());
     }
     problem.findings.iter().filter_map(|finding| finding.droplet).collect()
 }

@@ -333,7 +333,7 @@ impl Keyboard {
             return harmless;
         }
 
-        let earlier = self.held.take().map(Held::into_tasks).unwrap_or_default();
+        let earlier = self.held.take().map_or_default(Held::into_tasks);
         let changes = [earlier, changes].concat();
         // Dropping this change would delete a clone, so it gets the benefit of the doubt.
         let lead = if changes.iter().all(is_put_back) { Lead::Question } else { lead };

@@ -23,10 +23,10 @@ use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const PAUSES: [Duration; 4] = [
-    Duration::from_secs(30 * 60),
+    Duration::from_mins(30),
     Duration::from_secs(3600),
-    Duration::from_secs(4 * 3600),
-    Duration::from_secs(24 * 3600),
+    Duration::from_hours(4),
+    Duration::from_hours(24),
 ];
 const USUAL_PAUSE: usize = 1;
 

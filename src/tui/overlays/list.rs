@@ -149,8 +149,7 @@ impl List {
     /// Returns the indices of the entries that contain all words of the filter, and `TYPED` if the
     /// filter is a command. The palette puts the best ones first.
     fn matches(&self) -> Vec<u64> {
-        let text =
-            self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
+        let text = self.input.as_ref().map_or_default(|input| input.value().to_lowercase());
 
         let mut matches = Vec::new();
         for (index, entry) in (0..).zip(&self.entries) {

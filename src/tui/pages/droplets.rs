@@ -24,7 +24,7 @@ pub struct DropletList {
 impl DropletList {
     pub fn new(selected: Option<DropletId>) -> Self {
         Self {
-            selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(),
+            selection: selected.map_or_default(|id| RowSelection::new(id.0)),
             chosen: selected.map(|id| id.0),
             grid: None,
         }

@@ -35,7 +35,7 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
         }
         StartTime::AfterJoining(ids) => {
             let usual = Kind::Up.expected_before(Phase::Health, timing);
-            let time = running.map(|it| describe_time(&it, usual, context)).unwrap_or_default();
+            let time = running.map_or_default(|it| describe_time(&it, usual, context));
             format!("after {} {} joined{time}", names(ids), have(ids))
         }
         StartTime::AfterAddition(ids) => {
@@ -46,8 +46,7 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
         }
         StartTime::AfterCreation(ids) => format!("after {} {} been created", names(ids), have(ids)),
         StartTime::AfterSnapshot => {
-            let end =
-                running.map(|it| format!(", after {}", it.describe_end())).unwrap_or_default();
+            let end = running.map_or_default(|it| format!(", after {}", it.describe_end()));
             format!("now with the snapshot. The release follows it{end}")
         }
         StartTime::AfterChange(earlier) => {

@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn ticks_are_round_times_of_day() {
         let zone = TimeZone::fixed(jiff::tz::Offset::from_seconds(19_800).unwrap());
-        let day = Period { end: at(100_000), range: Duration::from_secs(86_400) };
+        let day = Period { end: at(100_000), range: Duration::from_hours(24) };
         let times: Vec<_> = day
             .ticks(5, &zone)
             .iter()

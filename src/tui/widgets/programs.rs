@@ -60,7 +60,7 @@ fn total_row(total: &ProgramTotal, scanned: usize, context: &Context) -> Row<'st
         _ if total.droplets.len() == scanned => format!("all {scanned}"),
         _ => format!("{} of {scanned}", total.droplets.len()),
     };
-    let difference = total.difference.as_ref().map(ToString::to_string).unwrap_or_default();
+    let difference = total.difference.as_ref().map_or_default(ToString::to_string);
     let [memory, count] = sizes(total.memory_bytes, total.processes);
 
     Row::new([

@@ -266,7 +266,7 @@ fn apparent_kind(operation: &OperationState, context: &Context) -> Kind {
     if resumes_addition(operation, context) {
         return Kind::Up;
     }
-    let all_work = context.cluster.observation().map(Observation::current_work).unwrap_or_default();
+    let all_work = context.cluster.observation().map_or_default(Observation::current_work);
     let own = all_work.iter().find(|work| work.nonce == operation.nonce);
     // A recovery can do different things to its droplets.
     match own.filter(|work| work.droplets.len() == operation.clones.len()) {

@@ -30,7 +30,7 @@ const ESSENTIAL_CHARTS: usize = 2;
 
 /// The columns of the names beside the charts.
 const MIN_LABEL: u16 = 9;
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// In a period of at most this length, the cursor's time has seconds, or it would repeat a label.
 const SHORT: Duration = Duration::from_secs(600);

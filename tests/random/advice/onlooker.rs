@@ -194,7 +194,7 @@ impl Onlooker {
 
 fn last_time_of_day(time: &str, now: Timestamp) -> Timestamp {
     let today: Timestamp = format!("{}T{time}Z", now.strftime("%F")).parse().unwrap();
-    if today <= now { today } else { today - Duration::from_secs(24 * 3600) }
+    if today <= now { today } else { today - Duration::from_hours(24) }
 }
 
 #[test]

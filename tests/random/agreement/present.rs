@@ -16,7 +16,7 @@ const REFRESH_DELAY: Duration = Duration::from_secs(65);
 
 /// Planned work may hide a failure for `timing.health` and two samples. The load balancer's samples
 /// and the alert take their time too.
-const LONGEST_SILENCE: Duration = Duration::from_secs(20 * 60);
+const LONGEST_SILENCE: Duration = Duration::from_mins(20);
 
 /// The statuses of a droplet that nobody works on.
 const IDLE_STATUSES: [&str; 3] = ["unhealthy", "off", "detached"];

@@ -59,7 +59,7 @@ impl Operation {
             droplets: BTreeMap::new(),
             started_at,
             under_way_at: started_at,
-            ended_at: started_at + Duration::from_secs(86_400),
+            ended_at: started_at + Duration::from_hours(24),
             ending: None,
             given_up_at: None,
         }

@@ -35,7 +35,7 @@ const BREAKING: &str = "breaking";
 
 const IDLE_SHARE: f64 = 0.02;
 
-const LONGEST_TASK: Duration = Duration::from_secs(6 * 3600);
+const LONGEST_TASK: Duration = Duration::from_hours(6);
 const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
 /// The truth at one moment.

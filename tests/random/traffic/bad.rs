@@ -91,9 +91,9 @@ fn trials_are_repeated_after_15_30_and_60_minutes() {
     let crash = Day::new(3, 50.0, 240).with(Trouble::always(Kind::Crash));
     for (_, outcome) in outcomes(&crash) {
         assert!(outcome.counts().iter().all(|count| [3, 4].contains(count)), "{outcome}");
-        let pauses = outcome.scalings[1..].chunks_exact(2);
+        let (pauses, _) = outcome.scalings[1..].as_chunks();
         let waits: Vec<u32> =
-            pauses.map(|pair| (pair[1].minute - pair[0].minute) / 5 * 5).collect();
+            pauses.iter().map(|[first, second]| (second.minute - first.minute) / 5 * 5).collect();
         assert_eq!(waits, [15, 30, 60, 60], "{outcome}");
     }
 }

@@ -351,7 +351,7 @@ impl Day {
         let minute_limit = 250 * self.request_limit_factor;
         let reports = self.reports.settings();
         let lag_s = self.reports.droplet_lag_s();
-        let tag = self.balancer_tag.map(|tag| format!("tag = '{tag}',")).unwrap_or_default();
+        let tag = self.balancer_tag.map_or_default(|tag| format!("tag = '{tag}',"));
         let mut text = format!(
             "description = 'a day'\n\
              history = '{history_minutes}m'\n\

@@ -66,7 +66,7 @@ fn an_earlier_month_comes_from_its_invoice() {
     site.configure(NAMES);
     let deleted = site.api.id("web002");
     site.api.world.with(|world| world.delete_by_hand(deleted));
-    clock.advance(Duration::from_secs(4 * 86_400));
+    clock.advance(Duration::from_hours(4 * 24));
     let bill = site.run("cost --month last", 0).document;
     assert_eq!(
         (&bill["month"], &bill["is_complete"], &bill["so_far"]),

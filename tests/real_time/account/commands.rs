@@ -20,7 +20,7 @@ struct Stranger {
 impl Stranger {
     fn new(scopes: &[&str]) -> Self {
         let mut scenario = Scenario::named("account").unwrap();
-        scenario.metrics.past = std::time::Duration::from_secs(2 * 86_400);
+        scenario.metrics.past = std::time::Duration::from_hours(48);
         scenario.account.scopes = Some(scopes.iter().map(ToString::to_string).collect());
         Self { api: Api::of(&scenario), home: tempfile::tempdir().unwrap() }
     }

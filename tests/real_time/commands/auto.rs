@@ -251,7 +251,7 @@ fn pausing_respects_dry_run_and_read_only() {
 fn the_next_command_knows_the_requests_of_two_weeks() {
     let mut scenario = scenario(2, 0.3);
     scenario.metrics.step = Duration::from_secs(120);
-    scenario.metrics.past = Duration::from_secs(15 * 86_400);
+    scenario.metrics.past = Duration::from_hours(15 * 24);
     let api = Api::of(&scenario);
     let home = tempfile::tempdir().unwrap();
     let config = home.path().join("config.toml");

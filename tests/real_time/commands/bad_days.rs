@@ -11,7 +11,7 @@ use crate::release::site::Site;
 use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock, scenario};
 
-const HALF_AN_HOUR: Duration = Duration::from_secs(1800);
+const HALF_AN_HOUR: Duration = Duration::from_mins(30);
 
 /// Returns a cluster in which something has happened half an hour ago.
 fn site(mut scenario: Scenario, target: u32, happen: impl FnOnce(&mut World, u64)) -> Site {

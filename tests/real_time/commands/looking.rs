@@ -15,7 +15,7 @@ const MINUTE_LIMIT: u64 = 250;
 fn ten_droplets(settings: &str) -> Site {
     let mut account = scenario(9, 0.4);
     account.metrics.step = Duration::from_secs(120);
-    account.history = Duration::from_secs(1200);
+    account.history = Duration::from_mins(20);
     let site = Site::at_one_moment(&account);
     site.configure(&format!(
         "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
@@ -65,7 +65,7 @@ fn the_interface_and_status_share_what_they_have_read() {
 fn team(load: f64, others: u32) -> Site {
     let mut account = scenario(1, load);
     account.metrics.step = Duration::from_secs(120);
-    account.metrics.past = Duration::from_secs(8 * 3600);
+    account.metrics.past = Duration::from_hours(8);
     account.others.droplets = others;
     let site = Site::at_one_moment(&account);
     site.configure(&NAMES.replace("scale_up = { load = 90.0 }", "target.cpu = 60"));
@@ -135,7 +135,7 @@ fn a_cached_status_decides_alike_and_a_change_reads_again() {
 fn doctor_and_status_both_name_a_machine_that_does_not_scale() {
     let mut account = scenario(1, 0.4);
     account.metrics.step = Duration::from_secs(120);
-    account.history = Duration::from_secs(1200);
+    account.history = Duration::from_mins(20);
     let site = Site::unconfigured(account);
     site.configure(&format!("{NAMES}min = 3\n"));
     let seen_at = jiff::Timestamp::now().as_second() - 900;

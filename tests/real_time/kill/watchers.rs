@@ -54,14 +54,14 @@ backoff_max = \"1s\"
 
 const BOUNDS: (usize, usize) = (1, 4);
 
-const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
+const LOCK_EXPIRY: Duration = Duration::from_mins(6);
 
 /// Each factor of the load lasts until a request with this method reaches the droplets.
 const PHASES: [(f64, &str); 2] = [(12.0, "POST"), (1.0, "DELETE")];
 
 /// A phase usually takes ten seconds. If reads are late, a watcher can wait half a minute for a tag
 /// that the other has deleted.
-const PHASE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const PHASE_TIMEOUT: Duration = Duration::from_mins(5);
 
 struct Seed(u64);
 

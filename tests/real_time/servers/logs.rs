@@ -204,7 +204,7 @@ fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
         format!("10.0.0.2 - - [{at}] \"GET / HTTP/1.1\" 500 5\n")
     };
     for (log, first_s) in [("new", Some(30)), ("empty", None), ("long", Some(900))] {
-        fleet.write(&format!("base/{log}.log"), &first_s.map(line).unwrap_or_default());
+        fleet.write(&format!("base/{log}.log"), &first_s.map_or_default(line));
         fleet.write(&format!("base/{log}.log.1"), &line(90));
     }
     for (log, rotated) in [("packed", "1.gz"), ("quiet", "1"), ("both", "1")] {

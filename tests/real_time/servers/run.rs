@@ -181,7 +181,8 @@ fn input_reaches_every_droplet_or_nothing_runs() {
             command.stdin(fs::File::open(fleet.path("new.conf")).unwrap()).output().unwrap();
         assert_eq!(output.status.code(), Some(code));
         for file in ["base/app.conf", "web001/app.conf"] {
-            assert!(fs::read_to_string(fleet.path(file)).ok() == (code == 0).then(|| text.clone()));
+            let written = fs::read_to_string(fleet.path(file)).ok();
+            assert!(written == (code == 0).then(|| text.clone()), "{file} differs");
         }
     }
 }

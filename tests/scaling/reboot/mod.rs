@@ -114,7 +114,7 @@ pub fn watch_for(phase: Phase) -> (Reporter, impl Future<Output = ()>) {
 }
 
 pub fn text(operation: &OperationState) -> String {
-    operation.outcome.as_ref().map(Outcome::text).unwrap_or_default().plain()
+    operation.outcome.as_ref().map_or_default(Outcome::text).plain()
 }
 
 #[track_caller]

@@ -49,9 +49,9 @@ fn footer(screen: &Screen) -> Vec<(String, String)> {
         .collect();
 
     let mut hints = Vec::new();
-    for pair in runs.chunks_exact(2) {
-        let label = pair[1].trim();
-        hints.extend(pair[0].split_whitespace().map(|key| (key.to_owned(), label.to_owned())));
+    for [keys, label] in runs.as_chunks().0 {
+        let label = label.trim();
+        hints.extend(keys.split_whitespace().map(|key| (key.to_owned(), label.to_owned())));
     }
     hints
 }

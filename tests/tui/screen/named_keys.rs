@@ -244,7 +244,7 @@ fn at_the_maximum_l_is_advised_and_can_be_confirmed_as_it_opens() {
 
         screen.keys("L");
         screen.press(KeyCode::Enter);
-        let until = fixtures::now() + Duration::from_secs(4 * 3600);
+        let until = fixtures::now() + Duration::from_hours(4);
         let limits = TemporaryLimits { at: fixtures::now(), until, min: 0, max: 6 };
         assert_eq!(screen.keys("y"), [run(Change::Limit(Some(limits)))]);
     }
@@ -312,7 +312,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
             droplet: Some(clone(2)),
             outcome: Outcome::Done("web002 no longer gets requests".into()),
         };
-        let at = fixtures::now() - Duration::from_secs(50 * 3600);
+        let at = fixtures::now() - Duration::from_hours(50);
         state.clusters[0].events = Arc::new(vec![dropscale::worker::Event::new(0, at, kind)]);
     });
     screen.expect("web002 has been out for 2d");

@@ -19,7 +19,7 @@ use crate::driving::Drive;
 use crate::sample::sample;
 
 /// `timing.health` and two samples.
-const LONGEST_RETURN: Duration = Duration::from_secs(7 * 60);
+const LONGEST_RETURN: Duration = Duration::from_mins(7);
 
 /// Returns three idle droplets that never scale, and that are no longer new.
 async fn site() -> Site {

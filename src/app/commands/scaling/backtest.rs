@@ -67,13 +67,13 @@ pub fn positive(text: &str) -> Result<f64, String> {
     }
 }
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// The shortest period of known traffic that is worth a replay.
 const MIN_KNOWN: Duration = Duration::from_secs(3600);
 
 /// The part of the API's history that is read to measure what a droplet can handle.
-const MEASURED_PERIOD: Duration = Duration::from_secs(12 * 3600);
+const MEASURED_PERIOD: Duration = Duration::from_hours(12);
 
 /// What the cluster has shown of its traffic and its droplets.
 #[derive(Default)]

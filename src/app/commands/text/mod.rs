@@ -96,7 +96,7 @@ fn headline(name: &str, evaluation: &Evaluation, style: Style) -> String {
 
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Option<String> {
     let (at, limits) = policy.next_limits(observation)?;
-    let is_soon = elapsed(observation.at, at.timestamp()) < Duration::from_secs(6 * 86_400);
+    let is_soon = elapsed(observation.at, at.timestamp()) < Duration::from_hours(6 * 24);
     Some(format!(
         "{limits} from {}",
         at.strftime(if is_soon { "%a %H:%M %Z" } else { "%a %Y-%m-%d %H:%M %Z" })

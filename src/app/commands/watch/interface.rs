@@ -394,7 +394,7 @@ fn theme(
 ) -> Result<ThemeChoice, ThemeError> {
     let file =
         config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
-    let folder = file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
+    let folder = file.as_deref().and_then(Path::parent).map_or_default(Path::to_owned);
 
     let has_extension = Path::new(name).extension().is_some_and(|extension| extension == "toml");
     if name.contains('/') || has_extension {
@@ -559,7 +559,7 @@ mod tests {
             (Some("{ ssh = 'run' }"), "{ ssh = 'walk' }"),
         ] {
             for hook in ["check", "drain"] {
-                let one = one.map(|value| format!("clone.{hook} = {value}")).unwrap_or_default();
+                let one = one.map_or_default(|value| format!("clone.{hook} = {value}"));
                 let other = format!("clone.{hook} = {other}");
                 assert!(restarts(&one, &other) && restarts(&other, &one), "{one} and {other}");
             }

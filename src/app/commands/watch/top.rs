@@ -195,7 +195,7 @@ fn cells(row: &TopRow, style: Style) -> Vec<Cell> {
     cells.push(measurement(busiest.map(ProgramUsage::summary)));
 
     let note = match &row.sample {
-        Ok(_) => row.anomalies.first().map(Anomaly::to_string).unwrap_or_default(),
+        Ok(_) => row.anomalies.first().map_or_default(Anomaly::to_string),
         Err(silence) => silence.to_string(),
     };
     cells.push(plain(safe(&note, style)));

@@ -25,9 +25,9 @@ use crate::model::findings::{BaseState, Notice, NoticeKind};
 
 /// How long server errors must stay away after a relapse before their end is reported. Otherwise a
 /// crash loop would send a message every few minutes.
-const CALM_AFTER_RELAPSE: Duration = Duration::from_secs(1800);
+const CALM_AFTER_RELAPSE: Duration = Duration::from_mins(30);
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 const CANNOT_SCALE: AlertKey = AlertKey::of(AlertEvent::CannotScale);
 const SERVER_ERRORS: AlertKey = AlertKey::of(AlertEvent::ServerErrors);

@@ -23,7 +23,7 @@ const ALERTS_OF_SUFFERING: [AlertKey; 3] =
 
 /// How long trouble must last before the diagnosis could mistake it for normal. If the diagnosis
 /// drops it sooner, it has really ended, even if errors remain, such as those of bots.
-const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);
+const USUAL_AFTER: Duration = Duration::from_hours(6);
 
 pub(super) struct Fall {
     traffic: LostTraffic,

@@ -3,7 +3,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -78,10 +77,10 @@ impl LagMeter {
         client: &Client,
         mut writes: broadcast::Receiver<AcceptedWrite>,
         balancer: Option<&LoadBalancer>,
-    ) -> Infallible {
+    ) -> ! {
         let created = next_write(&mut writes, |write| write.request.segments == ["droplets"]).await;
         let Some(id) = created.response["droplet"]["id"].as_u64().map(DropletId) else {
-            return pending().await;
+            pending::<!>().await
         };
 
         let measure_action = async {

@@ -96,7 +96,7 @@ fn scaled(series: &[LabelledSeries], factor: f64) -> Vec<Sample> {
 }
 
 fn first_samples(series: &[LabelledSeries]) -> &[Sample] {
-    series.first().map(|first| first.samples.as_slice()).unwrap_or_default()
+    series.first().map_or_default(|first| first.samples.as_slice())
 }
 
 /// The sums of the CPU counters at one time.

@@ -98,7 +98,7 @@ impl Samples {
     }
 
     pub(crate) fn own(&self, metric: Metric) -> &[Sample] {
-        self.own.get(&metric).map(Series::samples).unwrap_or_default()
+        self.own.get(&metric).map_or_default(Series::samples)
     }
 
     pub(crate) fn add_responses(&mut self, fetched: Vec<Responses>) {

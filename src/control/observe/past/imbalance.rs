@@ -77,7 +77,7 @@ impl Imbalance {
 
 fn pairs(name: &str, cpu: &BTreeMap<String, Series>) -> Vec<Pair> {
     let mut pairs = Vec::new();
-    for sample in cpu.get(name).map(Series::samples).unwrap_or_default() {
+    for sample in cpu.get(name).map_or_default(Series::samples) {
         let others = cpu.iter().filter(|(other, _)| *other != name);
         if let Some(usual) = quantile(others.filter_map(|(_, series)| series.at(sample.at)), 50) {
             pairs.push(Pair { own: sample.value / 100.0, others: usual / 100.0 });

@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const RELEASE_DELAY: Duration = Duration::from_secs(60);
 
 /// No snapshot takes this long, so an older tag is not worth a request.
-const LONGEST_SNAPSHOT: Duration = Duration::from_secs(24 * 3600);
+const LONGEST_SNAPSHOT: Duration = Duration::from_hours(24);
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SnapshotCheck {

@@ -11,7 +11,7 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{Certificate, Observation};
 use crate::model::findings::Notice;
 
-const INTERVAL: Duration = Duration::from_secs(6 * 3600);
+const INTERVAL: Duration = Duration::from_hours(6);
 const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]

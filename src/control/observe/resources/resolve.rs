@@ -16,7 +16,7 @@ use crate::model::cluster::{
 use crate::util::suggest::nearest;
 
 /// How long the snapshot and the account are cached.
-pub const CACHE_DURATION: Duration = Duration::from_secs(900);
+pub const CACHE_DURATION: Duration = Duration::from_mins(15);
 
 /// How long snapshots are cached during a release, which a deleted one blocks.
 const RELEASE_CACHE_DURATION: Duration = Duration::from_secs(120);
@@ -68,7 +68,7 @@ fn is_stale<T>(cached: Option<&Cached<T>>, now: Timestamp) -> bool {
 }
 
 fn value_or_default<T: Clone + Default>(cached: Option<&Cached<T>>) -> T {
-    cached.map(|cached| cached.value.clone()).unwrap_or_default()
+    cached.map_or_default(|cached| cached.value.clone())
 }
 
 /// Caches what the token need not be allowed to read. A lasting error counts as an empty response.

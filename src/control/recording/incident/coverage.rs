@@ -31,7 +31,7 @@ impl<'a> Coverage<'a> {
     }
 
     pub fn samples(&self, metric: Metric) -> &'a [Sample] {
-        self.playback.traffic.get(&metric).map(Series::samples).unwrap_or_default()
+        self.playback.traffic.get(&metric).map_or_default(Series::samples)
     }
 
     pub fn samples_within(&self, metric: Metric, [from, to]: [i64; 2]) -> &'a [Sample] {

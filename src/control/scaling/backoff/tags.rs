@@ -201,5 +201,5 @@ async fn last_known_tags(run: &Run, base: DropletId) -> Vec<String> {
         Ok(droplets) => droplets.into_iter().find(|droplet| droplet.id == base),
         Err(_) => run.last_observation().await.and_then(|seen| seen.droplet(base).cloned()),
     };
-    droplet.map(|droplet| droplet.tags).unwrap_or_default()
+    droplet.map_or_default(|droplet| droplet.tags)
 }

@@ -22,7 +22,7 @@ use crate::model::release::WaitingBase;
 const MAX_REATTACHED: u32 = 3;
 /// The extra time for a load balancer that selects by tag to drop a droplet. The wait is limited
 /// because the operation holds the lock, which blocks scaling up.
-const SLOW_TAG_PATIENCE: Duration = Duration::from_secs(4 * 60);
+const SLOW_TAG_PATIENCE: Duration = Duration::from_mins(4);
 
 /// Detaches a clone that is not listed, but may have joined: a failed request can still take effect
 /// later. If detaching fails too, waits until the next read is sure to be up to date.

@@ -355,8 +355,7 @@ fn is_left_to_rollback(work: &DropletWork<'_>, id: DropletId, observation: &Obse
 /// Returns true if there was time for a complete operation, and for another one that tried to
 /// finish it. The time starts when DigitalOcean has created the clone.
 async fn is_late(work: &DropletWork<'_>, clone: &TaggedClone) -> bool {
-    let preparation =
-        work.run.preparation().map(|preparation| preparation.timeout).unwrap_or_default();
+    let preparation = work.run.preparation().map_or_default(|preparation| preparation.timeout);
     let limit = (work.run.spec.timing.longest_operation() + preparation) * 2;
     let is_late = |since| elapsed(since, work.run.cloud.clock().now()) > limit;
     if !is_late(clone.since) {

@@ -255,10 +255,7 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
 
 /// The requests that precede the first clone if no firewall would protect it.
 pub(super) fn firewall_requests(observation: &Observation, spec: &ClusterSpec) -> Vec<ApiRequest> {
-    observation
-        .due_firewall_extension(spec)
-        .map(|extension| extension.requests())
-        .unwrap_or_default()
+    observation.due_firewall_extension(spec).map_or_default(|extension| extension.requests())
 }
 
 /// The requests that add a clone.

@@ -177,7 +177,7 @@ impl Run {
             return Ok(());
         }
 
-        let tags = start.read_droplet(base).await?.map(|droplet| droplet.tags).unwrap_or_default();
+        let tags = start.read_droplet(base).await?.map_or_default(|droplet| droplet.tags);
         self.check_pause(&tags)?;
         Ok(self.check_other_markers(marker, &tags)?)
     }

@@ -163,7 +163,7 @@ mod tests {
     fn a_rate_limit_is_waited_for_as_long_as_the_server_says() {
         let kind = CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(7)) };
         let paused = Usage {
-            paused_until: now().checked_add(Duration::from_secs(900)).ok(),
+            paused_until: now().checked_add(Duration::from_mins(15)).ok(),
             ..Usage::default()
         };
         let mut outage = Outage::default();

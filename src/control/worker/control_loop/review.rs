@@ -15,7 +15,7 @@ use crate::model::cluster::{Observation, elapsed};
 use crate::model::findings::Notice;
 use crate::model::release::SnapshotUses;
 
-const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
+const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_mins(15);
 
 /// The review of each cluster, by the cluster's name.
 pub type Reviews = Arc<BTreeMap<String, Review>>;

@@ -11,7 +11,7 @@ use crate::model::policy::Decision;
 use crate::util::advice::dropscale;
 
 /// How long a scale-up may be due before it is overdue. Short metric steps reduce this time.
-const ALLOWED_DELAY: Duration = Duration::from_secs(5 * 60);
+const ALLOWED_DELAY: Duration = Duration::from_mins(5);
 const MIN_ALLOWED_DELAY: Duration = Duration::from_secs(30);
 
 /// Returns a warning if a scale-up is overdue. It is only for programs that do not scale themselves.

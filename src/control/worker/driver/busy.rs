@@ -17,7 +17,7 @@ use crate::control::worker::controller::evaluation::Evaluation;
 use crate::model::cluster::{advise, format_time_left};
 use crate::model::policy::Refusal;
 
-pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(30 * 60);
+pub(crate) const LONGEST_WAIT: Duration = Duration::from_mins(30);
 
 /// How far autoscaling has to get.
 #[derive(Clone, Copy)]

@@ -17,11 +17,11 @@ use crate::model::cluster::{
 };
 
 fn one<T>(response: Option<&T>) -> &[T] {
-    response.map(from_ref).unwrap_or_default()
+    response.map_or_default(from_ref)
 }
 
 fn all<T>(response: Option<&Vec<T>>) -> &[T] {
-    response.map(Vec::as_slice).unwrap_or_default()
+    response.map_or_default(Vec::as_slice)
 }
 
 fn members(balancer: &LoadBalancerId, droplets: &[DropletId], is_listed: bool) -> Vec<Fact> {

@@ -22,7 +22,7 @@ const FEW_WAITING_READS: usize = 4;
 const CLOCK_ERROR: Duration = Duration::from_secs(2);
 
 /// How long a write is remembered while no response shows it. A snapshot can take hours.
-const LONGEST_WAIT: Duration = Duration::from_secs(6 * 3600);
+const LONGEST_WAIT: Duration = Duration::from_hours(6);
 
 /// A point in time, as a sequence number, by the monotonic clock and by the server's clock.
 #[derive(Debug, Clone, Copy)]

@@ -105,7 +105,7 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
     if !request.has_server_format || is_message_of_caddy(line) || request.has_error_message(line) {
         return None;
     }
-    let duration = request.duration_ms.map(|ms| format!(" {ms:.0} ms")).unwrap_or_default();
+    let duration = request.duration_ms.map_or_default(|ms| format!(" {ms:.0} ms"));
     Some(format!("{} {} {}{duration}", request.method?, request.target?, request.status?))
 }
 

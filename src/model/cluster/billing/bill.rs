@@ -277,7 +277,7 @@ fn deleted(
 }
 
 /// The time after which the invoice may have changed.
-pub const INVOICE_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+pub const INVOICE_INTERVAL: Duration = Duration::from_hours(6);
 
 #[cfg(test)]
 mod tests {

@@ -154,7 +154,7 @@ impl Observation {
     /// Returns the caveats of a release. Most are only kept until the next one starts.
     pub(crate) fn caveats(&self, record: &ReleaseRecord) -> Caveats {
         let newest = self.caveats_tags().filter(|tag| tag.release == record.id).max();
-        newest.map(|tag| tag.caveats).unwrap_or_default()
+        newest.map_or_default(|tag| tag.caveats)
     }
 
     /// Returns true if a release has failed because an overload kept it from being judged.

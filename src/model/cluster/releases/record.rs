@@ -174,10 +174,10 @@ impl ReleaseRecord {
             self.kind.word().to_owned(),
             version(&self.version),
             self.previous.as_ref().map_or_else(|| ":".to_owned(), version),
-            self.base_image.map(|image| image.to_string()).unwrap_or_default(),
+            self.base_image.map_or_default(|image| image.to_string()),
             self.option_letters(),
-            self.minutes.map(|minutes| minutes.to_string()).unwrap_or_default(),
-            self.verdict.as_ref().map(Verdict::code).unwrap_or_default(),
+            self.minutes.map_or_default(|minutes| minutes.to_string()),
+            self.verdict.as_ref().map_or_default(Verdict::code),
             host_label(&self.host),
         ];
         parts.join(":").chars().take(MAX_TAG_LENGTH).collect()

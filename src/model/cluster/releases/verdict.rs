@@ -115,7 +115,7 @@ impl Verdict {
         let points = |share: &f64| (share * BASIS_POINTS).round();
         match self {
             Self::Works { requests, before, since } => {
-                let before = before.map(|share| format!("-{}", points(&share))).unwrap_or_default();
+                let before = before.map_or_default(|share| format!("-{}", points(&share)));
                 format!("works-{}-{}{before}", requests.round(), points(since))
             }
             Self::NotChecked(Unchecked::NoHttp) => "tcp".to_owned(),

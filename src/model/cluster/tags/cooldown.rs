@@ -46,7 +46,7 @@ pub struct Pause {
 }
 
 impl Pause {
-    pub(crate) const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+    pub(crate) const LONGEST: Duration = Duration::from_hours(30 * 24);
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {

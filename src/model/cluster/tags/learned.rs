@@ -87,7 +87,7 @@ pub(crate) struct LimitReset {
 
 impl LimitReset {
     /// How long a reset applies: longer than a limit that has just been renewed.
-    const LIFETIME: Duration = Duration::from_secs(9 * 86_400);
+    const LIFETIME: Duration = Duration::from_hours(9 * 24);
 
     /// How far in the future a reset may be dated. A later one would block learning until then.
     const CLOCK_TOLERANCE: Duration = Duration::from_secs(300);

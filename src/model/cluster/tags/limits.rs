@@ -36,7 +36,7 @@ impl TemporaryLimits {
 
     /// Returns true if limits that are set now may end then.
     pub(crate) fn allows(now: Timestamp, until: Timestamp) -> bool {
-        until > now && elapsed(now, until) <= Duration::from_secs(90 * 86_400)
+        until > now && elapsed(now, until) <= Duration::from_hours(90 * 24)
     }
 
     /// Parses a tag that belongs to this clone prefix.

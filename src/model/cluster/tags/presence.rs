@@ -26,9 +26,9 @@ pub struct Presence {
 
 impl Presence {
     /// How often a machine renews its tag.
-    pub(crate) const INTERVAL: Duration = Duration::from_secs(20 * 60);
+    pub(crate) const INTERVAL: Duration = Duration::from_mins(20);
     /// A machine that has not renewed its tag for this long has died.
-    pub(crate) const EXPIRY: Duration = Duration::from_secs(45 * 60);
+    pub(crate) const EXPIRY: Duration = Duration::from_mins(45);
 
     /// The presence of the machine with this name.
     pub fn new(at: Timestamp, is_on: bool, (min, max): (usize, usize), host: &str) -> Self {

@@ -24,7 +24,7 @@ pub(crate) struct Reservation {
 
 impl Reservation {
     /// How long a reservation outlives a series that was killed, at most.
-    pub const LIFETIME: Duration = Duration::from_secs(5 * 60);
+    pub const LIFETIME: Duration = Duration::from_mins(5);
 
     pub fn new(now: Timestamp, nonce: Nonce, host: &str) -> Self {
         let until = now.checked_add(Self::LIFETIME).unwrap_or(now);

@@ -18,7 +18,7 @@ use crate::model::cluster::{Busy, Metric, Tag, TagValue, Verb, elapsed};
 use crate::util::amount::plural;
 
 /// How long a record of scaling or other work is kept.
-const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
+const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
 const MAX_ENTRIES: usize = 100;
 
 /// Separates the machine, the droplets and the part in the last field.

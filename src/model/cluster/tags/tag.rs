@@ -21,7 +21,7 @@ pub(super) const OF_RELEASE: &str = "_release";
 
 /// How long the approval or request of a snapshot stays if no release deletes it. There may be no
 /// further release, or an earlier version that ignores these tags may run it.
-const SNAPSHOT_TAG_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
+const SNAPSHOT_TAG_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
 /// A tag that this version can read.
 #[derive(Debug)]

@@ -23,7 +23,7 @@ pub(crate) struct TakeOut {
 
 impl TakeOut {
     /// How long the tag applies, which is as far back as responses are read.
-    const LIFETIME: Duration = Duration::from_secs(12 * 3600);
+    const LIFETIME: Duration = Duration::from_hours(12);
 
     /// How far in the future a tag may be dated. A later one would delay additions until then.
     const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);

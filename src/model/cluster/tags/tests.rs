@@ -151,7 +151,7 @@ fn examples(prefix: &str) -> Vec<String> {
         WaitingPerson::new(at, Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
         LearnedLimit::new(
             at,
-            std::time::Duration::from_secs(90_000),
+            std::time::Duration::from_hours(25),
             45.25,
             Certainty::Confirmed,
             "s-1vcpu-2gb",

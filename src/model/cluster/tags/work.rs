@@ -348,8 +348,8 @@ impl WorkRecord {
             self.at.as_second(),
             self.millisecond,
             self.nonce,
-            self.position.as_ref().map(SeriesPosition::field).unwrap_or_default(),
-            self.end.map(WorkEnd::field).unwrap_or_default(),
+            self.position.as_ref().map_or_default(SeriesPosition::field),
+            self.end.map_or_default(WorkEnd::field),
         );
         let end = format!("{}:{}", name_label(&self.name), host_label(&self.host));
 

@@ -104,7 +104,7 @@ impl LoadText<'_> {
             return "While that lasts, no removal takes it past 90%.".to_owned();
         }
         let price = self.diagnosis.clone_price.map(|price| dollars(price.monthly * extra as f64));
-        let price = price.map(|amount| format!(" ({amount}/mo)")).unwrap_or_default();
+        let price = price.map_or_default(|amount| format!(" ({amount}/mo)"));
         format!("While that lasts, relieving it costs {}{price}.", plural(extra, "more droplet"))
     }
 }

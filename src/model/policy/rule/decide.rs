@@ -29,11 +29,11 @@ use crate::model::policy::{
 
 /// How long a new clone blocks removals for a low load if the fast path is on. DigitalOcean's
 /// samples lag, so at first they may not show the surge that the clone was added for.
-const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
+const SURGE_HOLD: Duration = Duration::from_mins(10);
 
 /// How long a manual addition blocks removals for a low load, so that a user can start a series.
 /// The hold lasts at most [`MANUAL_HOLD_COOLDOWNS`] cooldowns.
-const MANUAL_HOLD: Duration = Duration::from_secs(10 * 60);
+const MANUAL_HOLD: Duration = Duration::from_mins(10);
 const MANUAL_HOLD_COOLDOWNS: u32 = 5;
 
 /// Autoscaling is no person's request, so it leaves clones alone that are off or detached.

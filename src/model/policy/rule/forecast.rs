@@ -19,7 +19,7 @@ use crate::model::policy::evidence::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEAR
 use crate::model::policy::{Decision, Policy, Reason};
 
 /// How far back the forecast looks.
-pub const FORECAST_RANGE: Duration = Duration::from_secs(14 * 86_400);
+pub const FORECAST_RANGE: Duration = Duration::from_hours(14 * 24);
 
 const HOUR_S: i64 = 3600;
 /// How many hours and how many days the forecast looks back.
@@ -30,24 +30,24 @@ const DAYS: i64 = 14;
 const DAY_WEIGHT: f64 = 12.0;
 
 /// How far back the droplets' metrics are used.
-const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+const LOOKBACK: Duration = Duration::from_mins(90);
 /// The period whose mean a moment is compared with. An hour contains every hourly job once.
-const HOUR_BEFORE: Duration = Duration::from_secs(60 * 60);
+const HOUR_BEFORE: Duration = Duration::from_hours(1);
 /// The shortest time that the forecast assumes until a new droplet serves.
-const UNTIL_SERVING: Duration = Duration::from_secs(6 * 60);
+const UNTIL_SERVING: Duration = Duration::from_mins(6);
 /// The time that scaling up takes besides creating the droplet. An addition is planned for the
 /// highest work in a period of this length, which ends when the droplet serves.
-const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
+const REACTION_TIME: Duration = Duration::from_mins(4);
 /// A droplet that is needed again within this time is not removed: keeping it costs less than a new
 /// one.
-pub(crate) const BEFORE_REMOVAL: Duration = Duration::from_secs(16 * 60);
+pub(crate) const BEFORE_REMOVAL: Duration = Duration::from_mins(16);
 /// How long the last samples must agree before a droplet is removed, and how long if the past is
 /// hardly known.
-const AGREEMENT: Duration = Duration::from_secs(6 * 60);
-const AGREEMENT_IF_UNKNOWN: Duration = Duration::from_secs(8 * 60);
+const AGREEMENT: Duration = Duration::from_mins(6);
+const AGREEMENT_IF_UNKNOWN: Duration = Duration::from_mins(8);
 /// The interval between the samples that must agree on a change. With short steps, a forecast from
 /// every sample would take too long.
-const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
+const SAMPLE_SPACING: Duration = Duration::from_mins(2);
 
 /// The share of similar past moments that must fit after an addition, and after a removal.
 const COVERED: f64 = 0.9;
@@ -71,7 +71,7 @@ const MIN_SPIKE_RISE: f64 = 0.2;
 /// for 80% CPU tolerates 85%.
 pub(crate) const TOLERANCE: f64 = 0.06;
 /// The age that the newest clone must reach before a full forecast removes a droplet.
-pub(crate) const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
+pub(crate) const SETTLED_AFTER: Duration = Duration::from_mins(16);
 
 /// The number of droplets that past traffic suggests will be needed soon.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]

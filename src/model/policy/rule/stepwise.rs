@@ -18,7 +18,7 @@ pub(crate) const HELPED: f64 = 0.05;
 const CALM: f64 = 0.5;
 
 /// The length of the periods before and after an addition whose means are compared.
-const COMPARED: Duration = Duration::from_secs(6 * 60);
+const COMPARED: Duration = Duration::from_mins(6);
 
 /// The need of a metric that has no say in the number of droplets. The highest need counts, so this
 /// one neither adds a droplet nor keeps one.

@@ -20,16 +20,16 @@ use crate::model::policy::evidence::levels::FULL_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, ForecastMode, Need, Policy, forecast};
 
 /// The period that decisions are based on.
-const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+const LOOKBACK: Duration = Duration::from_mins(90);
 
 /// How many steps of the API's metrics cover the 90 minutes that decisions are based on.
 pub const LOOKBACK_STEPS: u32 = 45;
 
 /// The period over which changes are compared. It always contains a job that runs every hour.
-const CHANGE_WINDOW: Duration = Duration::from_secs(64 * 60);
+const CHANGE_WINDOW: Duration = Duration::from_mins(64);
 
 /// The time from the middle of a sample until a droplet that was added because of it can serve.
-const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
+const REACTION_TIME: Duration = Duration::from_mins(4);
 
 /// A peak exceeds the load by this many times its usual change within the reaction time.
 const PEAK_CHANGES: f64 = 3.0;

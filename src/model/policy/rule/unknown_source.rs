@@ -18,7 +18,7 @@ use crate::model::policy::{
 };
 
 /// How long the load must stay low before a removal while a source is unknown.
-const HOLD: Duration = Duration::from_secs(30 * 60);
+const HOLD: Duration = Duration::from_mins(30);
 
 impl Decision {
     /// Reduces a removal to what the whole time of the hold allows.

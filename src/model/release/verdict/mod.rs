@@ -103,8 +103,7 @@ fn canary_problem(observation: &Observation) -> Option<&Problem> {
 /// Says that the trial has no response times, and why, as further sentences. Empty if it has them.
 pub(crate) fn remark_on_times(observation: &Observation) -> String {
     times_error(observation)
-        .map(|error| format!(". Response times are not checked: {error}"))
-        .unwrap_or_default()
+        .map_or_default(|error| format!(". Response times are not checked: {error}"))
 }
 
 fn times_error(observation: &Observation) -> Option<&String> {

@@ -151,7 +151,7 @@ impl ResizeDialog {
             self.choice.fix(plan.existing().iter().map(|clone| clone.droplet), &proposal.start);
         }
 
-        let consent = proposal.as_ref().map(Proposal::consent).unwrap_or_default();
+        let consent = proposal.as_ref().map_or_default(Proposal::consent);
         if self.known.as_ref().is_some_and(|known| *known != consent) {
             self.changed_at = Some(context.instant);
             self.deselect_accept();
@@ -343,7 +343,7 @@ impl View for ResizeDialog {
         self.taken_out = proposal.and_then(Proposal::refused_taken_out);
         let text = proposal.map(|proposal| Text::new(proposal, context));
         let text = text.as_ref();
-        let consent = proposal.map(Proposal::consent).unwrap_or_default();
+        let consent = proposal.map_or_default(Proposal::consent);
 
         // The dialog never shrinks, so that the number stays in its place.
         let min_height = self.drawn.as_ref().map_or(0, |drawn| drawn.height);
@@ -354,7 +354,7 @@ impl View for ResizeDialog {
         }
 
         let first_lines = self.first_lines(text, context);
-        let lines = [first_lines.clone(), text.map(Text::details).unwrap_or_default()].concat();
+        let lines = [first_lines.clone(), text.map_or_default(Text::details)].concat();
         let width =
             if text.is_some_and(Text::lists_requests) { WIDTH_WITH_REQUESTS } else { WIDTH };
         let (width, height) = size_for(&lines, width.min(area.width));

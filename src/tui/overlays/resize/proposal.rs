@@ -65,7 +65,7 @@ impl<'a> Proposal<'a> {
             deleted: BTreeSet::new(),
         };
 
-        let clones = proposal.plan().map(Plan::existing).unwrap_or_default();
+        let clones = proposal.plan().map_or_default(Plan::existing);
         proposal.deleted = clones.iter().map(|clone| clone.droplet).collect();
         proposal.obstacle = proposal.find_obstacle(context);
         if proposal.added() > 0 {

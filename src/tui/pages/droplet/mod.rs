@@ -252,7 +252,7 @@ impl View for DropletPage {
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        self.member(context).map(copyable_texts).unwrap_or_default()
+        self.member(context).map_or_default(copyable_texts)
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {

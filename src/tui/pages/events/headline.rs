@@ -22,8 +22,7 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
 
     let past = context.recorded?;
     let Some([first, _]) = past.replay.covered.first() else {
-        let why =
-            past.problem.as_deref().map(|problem| format!("  ({problem})")).unwrap_or_default();
+        let why = past.problem.as_deref().map_or_default(|problem| format!("  ({problem})"));
         return Some(Line::from(vec!["Nothing was recorded yet".bold(), why.into()]));
     };
 

@@ -326,8 +326,7 @@ impl LogsPage {
             entries.push(self.droplet_entry("All droplets", "", None));
         }
         for Member { droplet, .. } in members {
-            let detail =
-                errors.get(&droplet.id).map(|count| plural(*count, "error")).unwrap_or_default();
+            let detail = errors.get(&droplet.id).map_or_default(|count| plural(*count, "error"));
             entries.push(self.droplet_entry(&droplet.name, &detail, Some(droplet.id)));
         }
         List::new(KeyAction::LogDroplet.title(), entries).with_filter()

@@ -143,7 +143,7 @@ impl Comparison<'_> {
 
         let mut lines = Vec::new();
         for Entry { at, name, symbol, text, host } in entries {
-            let time = at.map(|at| self.short_time(at)).unwrap_or_default();
+            let time = at.map_or_default(|at| self.short_time(at));
             let host = if host.is_empty() { host } else { format!("  on host {host}") };
             lines.push(Line::from(vec![
                 Span::styled(format!("{time:<6} "), theme.label),

@@ -54,7 +54,7 @@ fn counts_from_records(context: &Context) -> Vec<Sample> {
 }
 
 /// The shortest history from which monthly costs and savings are estimated.
-const MIN_TIME_FOR_SAVINGS: Duration = Duration::from_secs(45 * 60);
+const MIN_TIME_FOR_SAVINGS: Duration = Duration::from_mins(45);
 
 /// Returns what the droplets cost at the rate of this time.
 fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Line<'static>> {

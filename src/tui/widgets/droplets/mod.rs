@@ -284,7 +284,7 @@ impl<'a> DropletTable<'a> {
         let context = self.context;
         if context.past().is_some() {
             let serving = Figures::at(context, context.moment()).serving();
-            return serving.map(|count| format!("{count} serving")).unwrap_or_default();
+            return serving.map_or_default(|count| format!("{count} serving"));
         }
         let prefix = if context.settings.cursor.is_some() { "now " } else { "" };
         format!("{prefix}{}", count_by_stage(observation, context.cluster))

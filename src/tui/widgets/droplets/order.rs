@@ -95,9 +95,7 @@ impl SortKey {
             Column::Name => Self::Text(member.droplet.name.to_lowercase()),
             Column::Version => Self::Text(version(member, context).unwrap_or_default()),
             Column::Program => Self::Text(
-                busiest_program(member, context)
-                    .map(|program| program.name.to_string())
-                    .unwrap_or_default(),
+                busiest_program(member, context).map_or_default(|program| program.name.to_string()),
             ),
             Column::Role => Self::Text(member.role.word().to_owned()),
             Column::Address => {

@@ -156,8 +156,9 @@ impl Living {
                     let clones: Vec<_> = {
                         let state = handle.state.borrow();
                         let seen = state.clusters[0].observation();
-                        seen.map(|seen| seen.members.iter().map(|m| m.droplet.id).collect())
-                            .unwrap_or_default()
+                        seen.map_or_default(|seen| {
+                            seen.members.iter().map(|m| m.droplet.id).collect()
+                        })
                     };
                     if let Some(droplet) = self.rng.choice(clones) {
                         drop(

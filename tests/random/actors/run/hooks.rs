@@ -14,7 +14,7 @@ use super::plan::{ActorKind, Plan};
 pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The longest time by which the first minute delays one clone.
-pub const LONGEST_DELAY: Duration = Duration::from_secs(900);
+pub const LONGEST_DELAY: Duration = Duration::from_mins(15);
 
 /// Runs `clone.prepare` on the droplet, and with `has_jobs` the programs of `Workers`, too.
 pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneSpec {

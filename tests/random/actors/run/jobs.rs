@@ -16,7 +16,7 @@ use super::queue_workers::use_workers;
 use super::releases::HELPER;
 use super::{RandomRun, lock};
 
-pub const LONGEST_JOB: Duration = Duration::from_secs(900);
+pub const LONGEST_JOB: Duration = Duration::from_mins(15);
 
 const CONFIGURATION: &str = r#"
 [clusters.web]

@@ -62,7 +62,7 @@ impl RandomRun {
             lock(&self.checker).people("detach one, and make the others sick", clone, world);
             clone
         });
-        self.wait(Duration::from_secs(1800)).await?;
+        self.wait(Duration::from_mins(30)).await?;
         run(Change::Down(Selection::Droplets(vec![DropletId(clone)]))).await;
         Ok(self.tally(Duration::ZERO))
     }

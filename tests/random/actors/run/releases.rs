@@ -285,10 +285,8 @@ impl Living {
             CliCommand::Detach(args) => Change::Detach(find(Some(args.name))),
             CliCommand::Down(args) => Change::Down(Selection::Droplets(vec![find(args.name)])),
             CliCommand::Limits(args) => {
-                let (min, until) = (
-                    self.run.plan.policy.in_force(seen).min,
-                    seen.at + Duration::from_secs(6 * 3600),
-                );
+                let (min, until) =
+                    (self.run.plan.policy.in_force(seen).min, seen.at + Duration::from_hours(6));
                 Change::Limit(Some(TemporaryLimits {
                     at: seen.at,
                     until,

@@ -252,7 +252,7 @@ fn a_missing_scope_costs_nothing() {
 fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
     let cases = [("error", "doctl compute certificate delete"), ("pending", "is still pending")];
     for (state, message) in sample(2, cases) {
-        let api = hurried("/certificates/", Duration::from_secs(1500));
+        let api = hurried("/certificates/", Duration::from_mins(25));
         let server = rewritten(&api, move |_, body| {
             for certificate in items(body, "certificates") {
                 certificate["state"] = json!(state);
@@ -269,7 +269,7 @@ fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
 
 #[test]
 fn a_certificate_that_is_issued_at_the_last_attempt_is_waited_for() {
-    let api = hurried("/certificates/", Duration::from_secs(1200));
+    let api = hurried("/certificates/", Duration::from_mins(20));
     let reads = AtomicU32::new(0);
     let server = rewritten(&api, move |path, body| {
         if path.starts_with("certificates/") && reads.fetch_add(1, Ordering::Relaxed) < 3 {

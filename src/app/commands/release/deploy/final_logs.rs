@@ -1,7 +1,6 @@
 //! What `--keep-logs` reads during a release, and prints after it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +41,7 @@ impl SuspectLogs {
         &mut self,
         mut observed: watch::Receiver<Option<Arc<Observation>>>,
         session: &Session,
-    ) -> Infallible {
+    ) -> ! {
         while observed.changed().await.is_ok() {
             let Some(observation) = observed.borrow_and_update().clone() else { continue };
             let reads = suspects(&observation).into_iter().map(async |clone| {

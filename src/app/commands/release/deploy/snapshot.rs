@@ -1,6 +1,5 @@
 //! Takes the snapshot of a release, and watches the update that users may already get meanwhile.
 
-use std::convert::Infallible;
 use std::future::pending;
 
 use super::steps::SNAPSHOT;
@@ -57,10 +56,10 @@ impl DeployCommand<'_> {
         base: &Member,
         observation: &Observation,
         controller: &Controller,
-    ) -> Infallible {
+    ) -> ! {
         let Self { session, console, .. } = *self;
         if !base.is_in_rotation() || observation.load_balancer.is_none() {
-            return pending().await;
+            pending::<!>().await;
         }
 
         let rise = controller.wait_for_errors(observation).await;

@@ -1,7 +1,6 @@
 //! Shows the outline of a release on a terminal, and adds what only this command has seen: how long
 //! each step took, and the results of steps that the cluster no longer records.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -87,7 +86,7 @@ impl<'a> ReleaseSteps<'a> {
         &mut self,
         deployment: &Deployment,
         mut observed: watch::Receiver<Option<Arc<Observation>>>,
-    ) -> Infallible {
+    ) -> ! {
         if let Some(start) = self.start.take() {
             self.show_running(&start);
         }
@@ -193,7 +192,7 @@ impl<'a> ReleaseSteps<'a> {
 
         self.console.board(|board| {
             board.resume();
-            board.gauges = observation.trial.as_ref().map(gauges).unwrap_or_default();
+            board.gauges = observation.trial.as_ref().map_or_default(gauges);
             board.set_time_left(rollout.as_ref().and_then(Rollout::time_left));
             show_outline(board, &outline(observation, spec, &policy));
             if rollout.is_some() {

@@ -47,7 +47,7 @@ const WORTH_WATCHING: [&str; 6] =
     [DEFAULT_SCENARIO, "demo", NIGHT_SCENARIO, "account", "flaky", "large"];
 
 /// How much history the demo shows for a cloud that boots in seconds. Slower ones use `RANGE`.
-const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
+const FAST_RANGE: Duration = Duration::from_mins(5);
 const RANGE: Duration = Duration::from_secs(3600);
 
 /// The machine on which the demo pretends to run, so that no screen shows the real name.

@@ -3,7 +3,6 @@
 //! addresses or ids, and no text from the API.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::fmt::Write;
 use std::future::pending;
 use std::time::Duration;
@@ -230,7 +229,7 @@ async fn rehearse(
     }
     // A signal can also arrive during the removal.
     if operator.signals.was_received {
-        let last_outcome = operations.last().map(outcome).unwrap_or_default();
+        let last_outcome = operations.last().map_or_default(outcome);
         return Err(Failure::new(Exit::Failed, suspicion.unwrap_or(last_outcome)));
     }
 
@@ -290,7 +289,7 @@ fn measure_read_lag(
     meter: Option<&LagMeter>,
     evaluation: &Evaluation,
     session: &Session,
-) -> impl Future<Output = Infallible> {
+) -> impl Future<Output = !> {
     let writes = session.client.subscribe_to_writes();
     let balancer = evaluation.observation.load_balancer.as_ref();
     async move {
@@ -307,7 +306,7 @@ async fn measure(
     evaluation: &Evaluation,
     session: &Session,
     durations: &RefCell<Durations>,
-) -> Infallible {
+) -> ! {
     let cloud = &*session.client;
     let spec = session.spec();
 

@@ -27,7 +27,7 @@ impl NewFile {
         ssh_user: Option<&str>,
         existing: &Config,
     ) -> Result<Self, Failure> {
-        let additions = ssh_user.map(ssh_user_line).unwrap_or_default() + &cluster.table();
+        let additions = ssh_user.map_or_default(ssh_user_line) + &cluster.table();
         let old = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(failed(path, &additions, &error)),

@@ -14,7 +14,7 @@ use crate::control::setup::{
 use crate::io::cloud::{AccountCertificate, Cloud, CloudErrorKind};
 use crate::model::cluster::{LoadBalancer, elapsed};
 
-const EXPIRES_SOON: Duration = Duration::from_secs(30 * 86_400);
+const EXPIRES_SOON: Duration = Duration::from_hours(30 * 24);
 
 pub const ADD_BY_HAND: &str =
     "add an HTTPS rule to the load balancer in the control panel, with automatic DNS records off";

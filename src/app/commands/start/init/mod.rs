@@ -61,7 +61,7 @@ use crate::model::policy::Refusal;
 use crate::util::advice::dropscale;
 
 /// How recently a metrics agent must have sent data to count as working.
-const METRICS_WINDOW: Duration = Duration::from_secs(900);
+const METRICS_WINDOW: Duration = Duration::from_mins(15);
 
 impl From<SetupError> for Failure {
     fn from(error: SetupError) -> Self {
@@ -121,8 +121,7 @@ impl SetupPlan {
     }
 
     fn requests(&self) -> Vec<ApiRequest> {
-        let mut requests =
-            self.firewalls.as_ref().map(FirewallExtension::requests).unwrap_or_default();
+        let mut requests = self.firewalls.as_ref().map_or_default(FirewallExtension::requests);
         let certificate_id = match self.new_certificate() {
             Some(Wanted::Found(certificate)) => Some(certificate.id.as_str()),
             Some(Wanted::Missing(new)) => {

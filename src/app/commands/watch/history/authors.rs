@@ -15,7 +15,7 @@ use crate::model::release::PastRelease;
 const CREATION_TIME: Duration = Duration::from_secs(120);
 
 /// A scale-down has drained, stopped and deleted its clones within this time.
-const REMOVAL_TIME: Duration = Duration::from_secs(900);
+const REMOVAL_TIME: Duration = Duration::from_mins(15);
 
 /// The times in a record are rounded down to seconds, and the length of a release to minutes.
 const SECOND: Duration = Duration::from_secs(1);

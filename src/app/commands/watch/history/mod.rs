@@ -194,8 +194,7 @@ fn period_start(
     console: Console,
 ) -> Result<Option<Timestamp>, Failure> {
     let Some(since) = &args.since else { return Ok(None) };
-    let schedule =
-        config.map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+    let schedule = config.map_or_default(|config| config.cluster().policy.schedule.clone());
     find_start(since, Timestamp::now(), &schedule, console).map(Some)
 }
 

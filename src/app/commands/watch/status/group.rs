@@ -191,7 +191,7 @@ fn overview(group: &Group, observation: &Observation, timing: &Timing, style: St
     let cost = text::cost(observation.cost());
     let kind = safe(&group.describe(), style);
     let missing = describe_missing_errors(group, observation, timing);
-    let unread = missing.map(|why| format!(", {why}")).unwrap_or_default();
+    let unread = missing.map_or_default(|why| format!(", {why}"));
     let mut text = format!("{name}  {count}, {cost}, {kind}{unread}\n\n");
 
     if !observation.members.is_empty() {

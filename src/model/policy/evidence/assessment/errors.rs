@@ -31,7 +31,7 @@ const LONG_WAVE_SHARE: f64 = 0.1;
 const WORSE_FACTOR: f64 = 3.0;
 const WORSE_POINTS: f64 = 30.0;
 /// How long an error level is remembered, so that errors that fluctuate send no new alert.
-const KNOWN_LEVEL_PERIOD: Duration = Duration::from_secs(1800);
+const KNOWN_LEVEL_PERIOD: Duration = Duration::from_mins(30);
 /// The shortest time between an alarm and the news that the errors are worse.
 pub(crate) const NEWS_INTERVAL: Duration = Duration::from_secs(600);
 

@@ -16,7 +16,7 @@ use crate::model::policy::{Reason, Refusal, Rule, Vote};
 const LOW_SHARE: f64 = 0.5;
 
 /// The longest failure whose start is known. Older health results may not have been read.
-const KNOWN_FAILURE: Duration = Duration::from_secs(80 * 60);
+const KNOWN_FAILURE: Duration = Duration::from_mins(80);
 
 #[derive(Debug, Clone)]
 pub struct HealthTrial {

@@ -191,9 +191,7 @@ pub(crate) fn diagnose(
         at: observation.at,
         min_droplets: policy.min,
         clone_price: observation.clone_price(spec),
-        balancer_address: balancer
-            .map(|it| it.ip.as_ref().unwrap_or(&it.name).clone())
-            .unwrap_or_default(),
+        balancer_address: balancer.map_or_default(|it| it.ip.as_ref().unwrap_or(&it.name).clone()),
         is_measured: evidence.counts_requests() && has_sample && observation.responses.is_some(),
         has_full_droplet: spread::is_one_full(evidence),
         requests_allowance: concern::requests_allowance(policy),

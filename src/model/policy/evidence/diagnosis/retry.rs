@@ -8,11 +8,11 @@ use super::Evidence;
 use crate::model::cluster::{DropletId, Motive, elapsed};
 use crate::model::policy::rule::stepwise::HELPED;
 
-pub const FIRST_WAIT: Duration = Duration::from_secs(15 * 60);
-const WAITS: [Duration; 3] = [FIRST_WAIT, Duration::from_secs(30 * 60), Duration::from_secs(3600)];
+pub const FIRST_WAIT: Duration = Duration::from_mins(15);
+const WAITS: [Duration; 3] = [FIRST_WAIT, Duration::from_mins(30), Duration::from_secs(3600)];
 
 /// Failed trials that are further apart belong to different periods of trouble.
-const MAX_GAP: Duration = Duration::from_secs(2 * 3600);
+const MAX_GAP: Duration = Duration::from_hours(2);
 
 /// An addition is judged by this many samples.
 pub const JUDGED_STEPS: usize = 2;

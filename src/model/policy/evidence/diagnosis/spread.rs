@@ -17,14 +17,14 @@ use crate::model::policy::evidence::levels::{
 };
 
 /// The age from which a droplet is judged. Before that, it may be warming up or lack connections.
-const SETTLING_TIME: Duration = Duration::from_secs(8 * 60);
+const SETTLING_TIME: Duration = Duration::from_mins(8);
 
 /// How long a droplet has to be busy before a backup or an update is an unlikely cause.
-const LASTING_TIME: Duration = Duration::from_secs(15 * 60);
+const LASTING_TIME: Duration = Duration::from_mins(15);
 
 /// How long it is remembered that clones were added for one busy droplet. Meanwhile, a full droplet
 /// counts as having extra work, so a backup on it removes no clones.
-const RELIEF_MEMORY: Duration = Duration::from_secs(6 * 3600);
+const RELIEF_MEMORY: Duration = Duration::from_hours(6);
 
 /// A difference counts once it shows in this many samples.
 const SAMPLES: usize = 3;

@@ -14,7 +14,7 @@ use crate::model::policy::evidence::levels::CROWDED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
 /// How long a learned limit lasts: over a day, so it still applies at the same time tomorrow.
-const LIFETIME: Duration = Duration::from_secs(25 * 3600);
+const LIFETIME: Duration = Duration::from_hours(25);
 
 /// Shares of the learned limit: the load to plan for, and the load at which droplets are added.
 /// The gap between them keeps the droplet count from flapping.
@@ -28,7 +28,7 @@ const SIMILAR: f64 = 1.25;
 const ERASING_STEPS: usize = 3;
 
 /// The time by which a renewal extends a limit, and the age at which a limit is probed.
-pub(super) const WEEK: Duration = Duration::from_secs(7 * 86_400);
+pub(super) const WEEK: Duration = Duration::from_hours(7 * 24);
 
 /// A learned limit, and what it means for the present requests.
 #[derive(Debug, Clone)]

@@ -48,14 +48,14 @@ use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
 /// How long trouble holds back removals, and the time before it that tells what is usual.
-const MEMORY: Duration = Duration::from_secs(6 * 3600);
+const MEMORY: Duration = Duration::from_hours(6);
 
 /// Periods of trouble that are closer together than this are related, and a tried clone that did not
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// How long a collapse holds back removals.
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// Additions stop at this multiple of the droplets before related periods of trouble, unless more requests succeed.
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.

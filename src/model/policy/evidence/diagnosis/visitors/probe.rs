@@ -17,7 +17,7 @@ use crate::model::policy::rule::target::round_up;
 pub(super) const PROBED_SHARE: f64 = 1.1;
 
 /// The period whose highest request rate a removal has to allow for, because dips do not last.
-const STEADY_TIME: Duration = Duration::from_secs(30 * 60);
+const STEADY_TIME: Duration = Duration::from_mins(30);
 
 /// The percentile of request rates that counts as quiet. It is lower if only the last hours are
 /// known, as without a forecast, because most of them may have been busy.

@@ -16,7 +16,7 @@ const MAX_STEP: f64 = 1.25;
 const MAX_LEAP: f64 = 1.5;
 
 /// How long trouble counts as recent. By then, the droplets that were added for it are gone.
-const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);
+const RECENT_TROUBLE: Duration = Duration::from_hours(2);
 
 pub(super) fn fewest_droplets(known_good: Option<f64>, timeline: &Timeline<'_>) -> Option<usize> {
     let newest = timeline.newest()?;
