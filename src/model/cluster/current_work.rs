@@ -244,13 +244,13 @@ impl Observation {
         }
 
         // The person for whom an addition has stepped aside has the lock a moment before the record.
-        if self.is_of_waiting_person(lock) {
+        let may_lack_record = elapsed(lock.at, self.at) <= RECORDING_TIME;
+        if may_lack_record && self.is_of_waiting_person(lock) {
             return (WorkKind::Unknown, Vec::new());
         }
         let handed_over = unfinished(&Member::is_being_added);
         // So has any other machine, whereas the machine of an addition usually continues it.
         let is_of_holder = |clone: &&Member| clone.addition().map(|it| it.host) == lock.host;
-        let may_lack_record = elapsed(lock.at, self.at) <= RECORDING_TIME;
         if handed_over.is_empty() || (may_lack_record && !handed_over.iter().any(is_of_holder)) {
             return (WorkKind::Unknown, Vec::new());
         }
