@@ -101,6 +101,15 @@ fn queue_workers_are_added_beside_one_whose_deletion_is_refused() {
     assert_sends(&assert_grows(&plan), "recovered");
 }
 
+/// Their metrics are only requested after the first change, so the second one is what counts.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn queue_workers_need_no_scope_for_the_metrics_that_they_do_not_scale_by() {
+    let plan = Plan::new(3, Fault::MissingScope("monitoring:read")).rising_twice();
+    let outcome = assert_grows(&Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan });
+    assert!(!outcome.encounters.is_empty(), "{outcome}");
+}
+
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_while_a_release_cannot_delete_a_clone() {

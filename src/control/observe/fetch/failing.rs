@@ -45,7 +45,11 @@ struct Failure {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct FailingSources(BTreeMap<Key, Failure>);
+pub(crate) struct FailingSources {
+    failures: BTreeMap<Key, Failure>,
+    /// Whether other metrics could be read at the last refusal, which rules out a missing scope.
+    pub can_read_others: bool,
+}
 
 impl FailingSources {
     /// Leaves out the jobs that have to wait.
@@ -53,7 +57,7 @@ impl FailingSources {
         let mut retried = BTreeSet::new();
         jobs.retain(|job| {
             let key = Key::of(job);
-            match self.0.get(&key) {
+            match self.failures.get(&key) {
                 Some(failure) => failure.retry_at <= now && retried.insert(key),
                 None => true,
             }
@@ -62,7 +66,7 @@ impl FailingSources {
     }
 
     pub fn note_success(&mut self, job: &Job) {
-        self.0.remove(&Key::of(job));
+        self.failures.remove(&Key::of(job));
     }
 
     /// `essential` are the metrics of the policy.
@@ -82,16 +86,16 @@ impl FailingSources {
         };
 
         // The first failure is tried again at the next refresh.
-        let count = self.0.get(&key).map_or(0, |failure| failure.count).saturating_add(1);
+        let count = self.failures.get(&key).map_or(0, |failure| failure.count).saturating_add(1);
         let doubled = timing.poll.saturating_mul(2_u32.saturating_pow(count - 1) - 1);
         let longest = if is_needed { timing.metrics_step } else { timing.metrics_step * 2 };
         let retry_at = now.checked_add(doubled.min(longest)).unwrap_or(now);
-        self.0.insert(key, Failure { job, error, count, retry_at, is_needed });
+        self.failures.insert(key, Failure { job, error, count, retry_at, is_needed });
     }
 
     /// Forgets the sources that are no longer requested.
     pub fn forget_unused(&mut self, observation: &Observation, timing: &Timing) {
-        self.0.retain(|key, failure| {
+        self.failures.retain(|key, failure| {
             let is_gone =
                 matches!(key.source, Source::Droplet(id, _) if observation.member(id).is_none());
             !is_gone && elapsed(failure.retry_at, observation.at) <= timing.metrics_step
@@ -99,48 +103,49 @@ impl FailingSources {
     }
 
     pub fn has_health(&self) -> bool {
-        self.0.contains_key(&Key { is_past: false, source: Source::Health })
+        self.failures.contains_key(&Key { is_past: false, source: Source::Health })
     }
 
     pub fn has_past_requests(&self) -> bool {
         let source = Source::LoadBalancer(Metric::Requests);
-        self.0.contains_key(&Key { is_past: true, source })
+        self.failures.contains_key(&Key { is_past: true, source })
     }
 
     /// Reports all failing sources, with the first error.
     pub fn problem(&self, observation: &Observation) -> Option<Problem> {
-        describe(self.0.values(), observation)
+        self.describe(self.failures.values(), observation)
     }
 
     /// Reports the failing sources that decisions depend on.
     pub fn problem_for_decisions(&self, observation: &Observation) -> Option<Problem> {
-        describe(self.0.values().filter(|failure| failure.is_needed), observation)
+        self.describe(self.failures.values().filter(|failure| failure.is_needed), observation)
     }
 
     /// Reports the failing sources that block removals. Only temporary errors count: a metric that
     /// is always refused must not prevent scaling down for ever.
     pub fn problem_for_removals(&self, observation: &Observation) -> Option<Problem> {
-        let failures = self.0.values().filter(|it| it.is_needed && it.error.is_transient());
-        describe(failures, observation)
+        let failures = self.failures.values().filter(|it| it.is_needed && it.error.is_transient());
+        self.describe(failures, observation)
     }
-}
 
-fn describe<'a>(
-    failures: impl Iterator<Item = &'a Failure>,
-    observation: &Observation,
-) -> Option<Problem> {
-    let mut failures = failures.peekable();
-    let first = &failures.peek()?.error;
-    let error = if first.is_unauthorized() {
-        "DigitalOcean refuses them (403), although the token can read other metrics".to_owned()
-    } else {
-        first.to_string()
-    };
+    fn describe<'a>(
+        &self,
+        failures: impl Iterator<Item = &'a Failure>,
+        observation: &Observation,
+    ) -> Option<Problem> {
+        let mut failures = failures.peekable();
+        let first = &failures.peek()?.error;
+        let error = if first.is_unauthorized() && self.can_read_others {
+            "DigitalOcean refuses them (403), although the token can read other metrics".to_owned()
+        } else {
+            first.to_string()
+        };
 
-    let mut sources: Vec<String> = failures.map(|it| it.job.source(observation)).collect();
-    let mut known = BTreeSet::new();
-    sources.retain(|source| known.insert(source.clone()));
-    Some(Problem::MetricsUnread { sources, error })
+        let mut sources: Vec<String> = failures.map(|it| it.job.source(observation)).collect();
+        let mut known = BTreeSet::new();
+        sources.retain(|source| known.insert(source.clone()));
+        Some(Problem::MetricsUnread { sources, error })
+    }
 }
 
 #[cfg(test)]

@@ -177,15 +177,25 @@ impl Observer {
             }
         }
 
-        // One scope covers all metrics, so the token is fine if any of them can be read.
+        // One scope covers all metrics, so the token has it if any of them can be read.
         let timing = &self.spec.timing;
+        let has_scope = self.schedule.has_fetched_in_step(now, timing);
         for (job, error) in denials {
-            if error.status != Some(403) || !self.schedule.has_fetched_in_step(now, timing) {
+            if error.status != Some(403) || (!has_scope && self.needs_monitoring()) {
                 return Err(error);
             }
+            self.failing.can_read_others = has_scope;
             self.failing.note_failure(job, error, &self.selection.essential, now, timing);
         }
         Ok(())
+    }
+
+    /// Returns false for queue workers that only scale by metrics of their own.
+    fn needs_monitoring(&self) -> bool {
+        let essential = &self.selection.essential;
+        self.spec.has_load_balancer()
+            || essential.is_empty()
+            || essential.iter().any(|metric| metric.scope() != Scope::Own)
     }
 
     /// Returns a source whose requests fail for now. Autoscaling removes no droplet meanwhile.
