@@ -8,6 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use dropscale::cluster::{Nonce, OperationTag};
+use dropscale::control::doctor::SCOPES;
 use dropscale::simulator::{ApiError, ApiFault, Flaw};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -64,6 +65,21 @@ fn init_creates_no_load_balancer_and_doctor_asks_for_the_drain_command() {
     {
         assert!(found.contains(problem), "{found}");
     }
+}
+
+#[test]
+fn doctor_asks_for_the_scope_for_metrics_although_workers_scale_without_it() {
+    let mut limited = scenario(2, 0.1);
+    let scopes = SCOPES.split_whitespace().filter(|scope| *scope != "monitoring:read");
+    limited.account.scopes = Some(scopes.map(str::to_owned).collect());
+    let (api, home) = (Api::of(&limited), tempfile::tempdir().unwrap());
+    let settings =
+        format!("{QUICK}\nmetrics.backlog = {{ command = ['echo', '8'], per_droplet = 2 }}");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+
+    assert_eq!(run(home.path(), &api, "status").0, 0);
+    let (code, found) = run(home.path(), &api, "doctor");
+    assert!(code == 4 && found.to_string().contains("Create a token"), "{found}");
 }
 
 #[test]

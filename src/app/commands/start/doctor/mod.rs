@@ -38,7 +38,7 @@ use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind};
 use crate::io::hook::{is_executable, program_name};
-use crate::model::cluster::{HookCommand, Metric, Observation};
+use crate::model::cluster::{HookCommand, Metric, Observation, Problem};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
@@ -363,9 +363,16 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
         unchecked.push(Unchecked { part: AccountPart::Scopes, error });
     }
 
-    checks.begin("setup");
-    let program = read_program_facts(session, scopes.missing, &mut unchecked).await;
     let Evaluation { observation, findings, .. } = evaluation;
+    let mut missing_scopes = scopes.missing;
+    // Queue workers can be evaluated without the scope for metrics.
+    if observation.problems.iter().any(|it| matches!(it, Problem::MetricsUnread { .. })) {
+        let for_reading = client.missing_read_scopes().await;
+        missing_scopes.extend(for_reading.into_iter().filter(|scope| *scope == "monitoring:read"));
+    }
+
+    checks.begin("setup");
+    let program = read_program_facts(session, missing_scopes, &mut unchecked).await;
     let (facts, gaps) =
         Facts::read(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
     unchecked.extend(gaps);
