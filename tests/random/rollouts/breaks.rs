@@ -68,6 +68,29 @@ fn the_errors_of_an_updated_base_droplet_are_no_baseline_for_its_snapshot() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_trial_clone_does_not_hide_the_errors_of_an_updated_base_droplet() {
+    // The service tries a clone of the old version before the release starts.
+    for minutes in [8, 9, 10] {
+        let broken_base = format!("droplet = 'web-base'\nfrom = '{minutes}m'");
+        let mut shift = update_of_serving_base(1, [&broken_base, "snapshot = 'v1050'"]);
+        shift.delay = Duration::from_secs(900);
+        shift.has_service = true;
+        let outcome = run(&shift);
+        assert!(!is_released(&outcome) && outcome.says("was rejected"), "{outcome}");
+    }
+}
+
+#[test]
+fn a_rejected_update_of_the_base_droplet_is_rejected_again() {
+    let mut shift = update_of_serving_base(1, ["from = '10m'"; 2]);
+    shift.troubles.pop();
+    shift.tasks.push(Task::ReleaseOfBase);
+    let outcome = run(&shift);
+    assert!(outcome.attempts.iter().all(|attempt| attempt.result != Some(Ok(()))), "{outcome}");
+}
+
+#[test]
 fn an_incident_on_all_droplets_is_the_baseline_for_a_new_snapshot() {
     // The canary adds no errors to those of three droplets, and the other incident is an old one.
     for (droplets, start) in sample(2, [(3, "from = '10m'"), (1, "")]) {
