@@ -1,10 +1,12 @@
 //! Examples of what the service sends. `random::traffic::alerts` checks the laws on random days.
 
 use dropscale::cluster::DropletId;
-use dropscale::scaling::Change;
+use dropscale::scaling::{Change, Deployment};
+use dropscale::simulator::Flaw;
 use tokio::time::sleep;
 
 use crate::assumptions::site::{MINUTE, Site};
+use crate::sample::sample;
 
 const SERVING_TAG: &str = "web-serving";
 
@@ -83,6 +85,32 @@ async fn a_lost_base_droplet_is_reported_after_five_minutes_and_until_it_returns
         assert_eq!(events(&sent), expected);
         let ending = "web-base is behind the load balancer again. The problem lasted about ";
         assert!(sent.last().is_none_or(|last| last.contains(ending)), "{sent:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_a_release_puts_back_is_only_reported_if_it_stays_unhealthy() {
+    for is_broken in sample(2, [false, true]) {
+        // Its first health check takes longer than a sample.
+        let differences = "load_balancer.healthy_after = '130s'\nworkload.base = 60.0";
+        let site = Site::new(differences, "scale_up.cpu = 95\nscale_down.cpu = 1");
+        let story = async {
+            detach(&site, "web-base").await;
+            let base = id_of(&site, "web-base").0;
+            site.world.with(|world| world.set_unhealthy(base, is_broken));
+            sleep(MINUTE * 3).await;
+            let id = site.world.with(|world| world.add_snapshot("update", Flaw::None));
+
+            let seen = site.controller().read_for_release().await.unwrap();
+            let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
+            let update = Deployment::of(image, None, &seen, site.spec()).unwrap();
+            let start = Change::Deploy(update.with_options(false, Some(true)));
+            assert!(site.change(start).await.is_done());
+            sleep(MINUTE * 25).await;
+            assert!(site.world.with(|world| world.balancers()[0].members.contains_key(&base)));
+        };
+        let sent = site.serve(story).await;
+        assert_eq!(events(&sent).contains(&"droplet_failing"), is_broken, "{sent:?}");
     }
 }
 

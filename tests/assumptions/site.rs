@@ -78,6 +78,10 @@ impl Site {
         }
     }
 
+    pub fn spec(&self) -> &dropscale::cluster::ClusterSpec {
+        &self.setup.spec
+    }
+
     pub fn controller(&self) -> Controller {
         let ClusterSetup { spec, policy, .. } = self.setup.clone();
         driving::controller(self.cloud.clone(), spec, policy, self.nonces.clone())

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 
 use super::activity::RETURN_TIME;
 use super::{
-    Health, Lock, Member, Nonce, Observation, ReleaseState, Reservation, Role, SeriesPosition,
-    Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed, format_duration,
-    round_estimate, short_list,
+    Health, Lock, Member, Milestone, Nonce, Observation, ReleaseState, Reservation, Role,
+    SeriesPosition, Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed,
+    format_duration, round_estimate, short_list,
 };
 
 /// The usual durations of an operation's steps, which are used to estimate its remaining time.
@@ -382,6 +382,9 @@ impl Observation {
         if member.health != Health::Unhealthy || !member.is_in_rotation() {
             return false;
         }
+        if self.is_base_just_back(member, timing) {
+            return true;
+        }
         let Some(record) = self.last_work_on(member) else { return false };
         let failing_since = member.failing_since.unwrap_or(record.at);
         let is_explained = match record.end {
@@ -404,6 +407,16 @@ impl Observation {
             _ => return false,
         };
         is_explained && elapsed(returned_at, self.at) <= timing.health_known()
+    }
+
+    /// Returns true for a base droplet that a release has only just put back.
+    fn is_base_just_back(&self, member: &Member, timing: &Timing) -> bool {
+        let (true, Some(record)) = (Some(member.droplet.id) == self.base, self.release_record())
+        else {
+            return false;
+        };
+        self.reached_at(Milestone::BaseReturned, &record)
+            .is_some_and(|at| elapsed(at, self.at) <= timing.health_known())
     }
 }
 

@@ -54,10 +54,20 @@ impl Observation {
     }
 
     pub(crate) fn has_reached(&self, milestone: Milestone, record: &ReleaseRecord) -> bool {
-        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-        tags.filter_map(|tag| Tag::parse(tag)).any(|tag| match tag.value {
-            TagValue::Milestone(tag) => tag.milestone == milestone && tag.release == record.id,
-            _ => false,
+        self.reached_at(milestone, record).is_some()
+    }
+
+    pub(crate) fn reached_at(
+        &self,
+        milestone: Milestone,
+        record: &ReleaseRecord,
+    ) -> Option<Timestamp> {
+        let tags = &self.base_member()?.droplet.tags;
+        tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::Milestone(tag) if tag.milestone == milestone && tag.release == record.id => {
+                Some(tag.at)
+            }
+            _ => None,
         })
     }
 }
