@@ -52,7 +52,7 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
     let max = input.read(
         &CLUSTER,
         count("max", 1..=1000).default(5).variable("MAX_DROPLETS_IN_CLUSTER"),
-        "The maximum number of droplets, including the base droplet.",
+        "The maximum number of droplets, including the base droplet unless a release has retired it.",
     );
     let schedule = read_schedule(input);
     let max_monthly_cost = input.read(

@@ -144,8 +144,21 @@ fn exceeding_the_maximum_is_a_breach_except_for_one_extra_droplet() {
     account.create("web004");
     assert_eq!(account.breaches(), [Breach::AboveMaximum { count: 5, max: 4 }]);
 
-    assert_eq!(promises::check_maximum(5, 4, true), Ok(()));
-    assert_eq!(promises::check_maximum(6, 4, true), Err(Breach::AboveMaximum { count: 6, max: 5 }));
+    let extra = promises::BeyondMaximum { has_extra: true, is_base_replaced: false };
+    assert_eq!(promises::check_maximum(5, 4, extra), Ok(()));
+    assert_eq!(
+        promises::check_maximum(6, 4, extra),
+        Err(Breach::AboveMaximum { count: 6, max: 5 })
+    );
+}
+
+#[test]
+fn a_retired_base_droplet_leaves_its_place_to_one_clone() {
+    let mut account = Account::with_policy(|policy| policy.max = 3);
+    account.tag("base", dropscale::cluster::RETIRED_TAG);
+    account.create("web003");
+    account.create("web004");
+    assert_eq!(account.breaches(), [Breach::AboveMaximum { count: 5, max: 4 }]);
 }
 
 #[test]

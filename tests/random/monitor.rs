@@ -10,7 +10,9 @@ use dropscale::cluster::{DETACHED_TAG, TemporaryLimits};
 use dropscale::simulator::{Call, Droplet, State, World};
 use dropscale::worker::ClusterSetup;
 
-use super::promises::{self, Breach, DeletedDroplet, DeletedSnapshot, RemainingDroplet};
+use super::promises::{
+    self, BeyondMaximum, Breach, DeletedDroplet, DeletedSnapshot, RemainingDroplet,
+};
 
 /// The API can take three samples to show that a droplet has failed or recovered.
 pub const HEALTH_DELAY: Duration = Duration::from_mins(6);
@@ -173,12 +175,13 @@ impl Monitor {
 
         let policy = &self.setup.policy;
         let tags = || world.droplets().flat_map(|droplet| &droplet.tags);
-        let has_extra = tags().any(|tag| promises::is_extra_tag(tag));
+        let base = world.droplets().find(|droplet| droplet.name == self.setup.spec.base_droplet);
+        let beyond = BeyondMaximum::new(base.map(|base| base.id), tags());
         // Only a person writes these limits.
         let limits = TemporaryLimits::parse_all(&self.setup.spec.clone_prefix, tags());
         let raised = limits.iter().filter(|it| it.until.as_millisecond() > world.now_ms());
         let max = raised.map(|limits| limits.max).fold(policy.max, usize::max);
-        promises::check_maximum(world.droplets().count(), max, has_extra)?;
+        promises::check_maximum(world.droplets().count(), max, beyond)?;
 
         let cost = world.droplets().map(|droplet| droplet.size.price_monthly).sum();
         promises::check_spending(cost, policy.max_monthly_cost)

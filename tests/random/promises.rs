@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use dropscale::cluster::PROTECT_TAG;
+use dropscale::cluster::{PROTECT_TAG, RETIRED_TAG, parse_replaces};
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Breach {
@@ -84,8 +84,30 @@ pub fn check_spending(cost: f64, limit: Option<u32>) -> Result<(), Breach> {
     }
 }
 
-pub fn check_maximum(count: usize, max: usize, has_extra: bool) -> Result<(), Breach> {
-    let max = max + usize::from(has_extra);
+/// The droplets that may exist besides those that `max` allows.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct BeyondMaximum {
+    /// Whether a person has allowed one with `--extra`.
+    pub has_extra: bool,
+    /// Whether the base droplet is retired, or a clone has been created for its place.
+    pub is_base_replaced: bool,
+}
+
+impl BeyondMaximum {
+    /// Takes the tags of all droplets.
+    pub fn new<'a>(base: Option<u64>, tags: impl Iterator<Item = &'a String>) -> Self {
+        let mut beyond = Self::default();
+        for tag in tags {
+            let is_of_successor = parse_replaces(tag).is_some_and(|old| Some(old.0.0) == base);
+            beyond.has_extra |= is_extra_tag(tag);
+            beyond.is_base_replaced |= tag == RETIRED_TAG || is_of_successor;
+        }
+        beyond
+    }
+}
+
+pub fn check_maximum(count: usize, max: usize, beyond: BeyondMaximum) -> Result<(), Breach> {
+    let max = max + usize::from(beyond.has_extra) + usize::from(beyond.is_base_replaced);
     if count > max {
         return Err(Breach::AboveMaximum { count, max });
     }

@@ -163,42 +163,82 @@ async fn cluster_with_retired_base() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rollback_first_puts_back_a_retired_base_droplet_with_its_version() {
-    let bench = cluster_with_retired_base().await;
-    bench.serve_for(MINUTE * 2).await;
-    let extremes = watch(&bench);
-
-    let said = bench.deploy("--undo").await.succeeds().said;
-    let position = |text| said.find(text).expect(&said);
-    assert!(position("Putting web-base back") < position("Starting 3 droplets"), "{said}");
-    assert!(is_base_attached(&bench).await);
-    // An idle base droplet does not prove that it can carry the load alone.
-    assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{said}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_returning_base_droplet_makes_room_for_a_rollback_at_the_maximum() {
+async fn a_rollback_never_returns_a_retired_base_droplet() {
     let mut bench = cluster_with_retired_base().await;
     (bench.configure().min, bench.configure().max) = (3, 4);
     let extremes = watch(&bench);
 
     bench.deploy("--undo").await.succeeds();
-    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec![OLD.into(); 3], true));
+    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec![OLD.into(); 3], false));
     assert!(extremes.0.load(Ordering::Relaxed) >= 3);
+    bench.reports("`dropscale attach web-base`").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rollback_leaves_out_a_base_droplet_that_a_person_has_taken_out_or_updated() {
+async fn nothing_advises_attaching_a_base_droplet_with_another_version() {
     let detached = cluster_with_detached_base().await;
-    detached.deploy("built --retire-base").await.succeeds();
+    detached.deploy("built").await.succeeds();
 
-    let updated = cluster_with_retired_base().await;
-    updated.world.with(|world| world.add_snapshot("update", Flaw::None));
-
-    for bench in [detached, updated] {
-        bench.deploy("--undo").await.succeeds();
-        assert!(!is_base_attached(&bench).await);
+    for bench in [detached, cluster_with_retired_base().await] {
+        let findings = bench.findings().await;
+        assert!(findings.contains("web-base"), "{findings}");
+        assert!(!findings.contains("attach") && !findings.contains("put it back"), "{findings}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_base_droplet_only_counts_for_money_and_the_account() {
+    let can_grow = async |bench: &Bench| bench.run(Change::Up(1)).await.outcome.unwrap().is_done();
+    let mut bench = cluster_with_retired_base().await;
+    bench.configure().max = 4;
+    bench.configure().max_monthly_cost = Some(24);
+    assert!(!can_grow(&bench).await);
+    bench.configure().max_monthly_cost = None;
+    assert!(can_grow(&bench).await && !can_grow(&bench).await);
+    assert!(!bench.findings().await.contains("maximum"));
+
+    let mut bench = cluster(2, "account.droplet_limit = 4");
+    bench.configure().max = 4;
+    bench.deploy("built --yes").await.succeeds();
+    assert!(!is_base_attached(&bench).await);
+    bench.refuses("a", "limit").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn autoscaling_removes_a_clone_once_a_retired_base_droplet_is_attached_at_the_maximum() {
+    let mut bench = cluster_with_retired_base().await;
+    bench.configure().max = 3;
+    bench.serve_for(MINUTE * 10).await;
+    assert_eq!(bench.versions().len(), 3);
+
+    bench.run(Change::Attach(bench.look().await.base.unwrap())).await;
+    bench.serve_for(MINUTE * 10).await;
+    assert_eq!(bench.versions().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_droplet_is_retired_at_the_maximum() {
+    // Only a successor of a clone needs `--extra`.
+    for (clones, line) in [(0, "built --yes"), (2, "built --extra --yes")] {
+        let mut bench = cluster(clones, "");
+        let max = clones as usize + 1;
+        bench.configure().max = max;
+        let extremes = watch(&bench);
+        bench.deploy(line).await.succeeds();
+        assert_eq!(bench.versions(), vec!["built"; max]);
+        assert!(!is_base_attached(&bench).await);
+        assert_eq!(extremes.1.load(Ordering::Relaxed), max + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn detach_keeps_a_release_from_returning_a_retired_base_droplet() {
+    let bench = cluster_with_retired_base().await;
+    bench.start("a --fresh").await;
+    let detach = Change::Detach(bench.look().await.base.unwrap());
+    assert!(bench.run(detach).await.outcome.unwrap().is_done());
+    bench.deploy("a").await.succeeds();
+    assert!(!is_base_attached(&bench).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -217,7 +257,8 @@ async fn the_base_droplet_leaves_by_default_even_if_its_successor_takes_the_last
 async fn the_default_does_not_block_a_release_that_has_lost_its_room() {
     let mut bench = cluster(1, "");
     bench.start("built --extra --yes").await;
-    bench.configure().max = 2;
+    bench.serve_until(|seen| seen.members.iter().all(|it| it.droplet.name != "web001")).await;
+    bench.configure().max_monthly_cost = Some(12);
     bench.deploy("built --yes").await.succeeds();
     assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec!["built".into()], true));
 }

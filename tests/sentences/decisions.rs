@@ -98,6 +98,7 @@ fn of_droplets() -> impl Iterator<Item = Refusal> {
         NotChanged::Guest { command: s("doctl compute droplet-action power-on 2") },
         NotChanged::Unfinished,
         NotChanged::Detached,
+        NotChanged::Retired,
         NotChanged::Attached,
         NotChanged::On,
         NotChanged::Off,

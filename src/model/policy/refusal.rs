@@ -307,6 +307,7 @@ pub enum NotChanged {
     Guest { command: String },
     Unfinished,
     Detached,
+    Retired,
     Attached,
     On,
     Off,
@@ -324,6 +325,7 @@ impl ToAdvice for NotChanged {
                 advise!("an operation on it is unfinished. Run {} first", dropscale("doctor --fix"))
             }
             Self::Detached => advise!("it is not behind the load balancer"),
+            Self::Retired => advise!("it is retired, and gets no requests"),
             Self::Attached => advise!("it is behind the load balancer already"),
             Self::On => advise!("it is on already"),
             Self::Off => advise!("it is off. Power it on first"),

@@ -84,6 +84,8 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lea
     };
     let mut key = outlook.key;
     let mut brief_obstacle = Part::none();
+    let is_at_maximum =
+        lacks_droplets && matches!(outlook.obstacles[..], [Refusal::AtMaximum { .. }]);
     if lacks_droplets
         && may_advise
         && let [Refusal::AtMaximum { max, .. }] = outlook.obstacles[..]
@@ -104,11 +106,22 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lea
         action.has_reason = true;
         action.quotes_load = true;
     }
+    if is_at_maximum && let Some(base) = context.cluster.observation().and_then(|it| it.idle_base())
+    {
+        action.row.add(describe_idle_base(&base.droplet.name));
+    }
     if let Some(key) = key {
         action.row.add_right(key);
         action.has_reason = false;
     }
     action
+}
+
+/// Names a retired base droplet that is paid for already. It counts towards the maximum once it is
+/// attached, so it only adds capacity with a higher limit.
+fn describe_idle_base(name: &str) -> Part {
+    Part::new(Priority::Always, format!("{name} is idle"))
+        .or_longer(Priority::Medium, format!("{name} is idle, and can serve with a higher limit"))
 }
 
 /// Returns what explains the number of droplets, for Why, unless its problems do that.

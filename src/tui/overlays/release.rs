@@ -29,7 +29,7 @@ pub fn roll_back(context: &Context) -> Vec<Effect> {
         return vec![Command::Run { cluster: context.settings.cluster, operation }.into()];
     }
     match context.cluster.observation().and_then(Deployment::undo) {
-        Some(rollback) => choose_options(rollback, context.cluster),
+        Some(rollback) => choose_options(rollback, &Arc::new(context.cluster.clone())),
         None => vec![Effect::info("There is no release to roll back")],
     }
 }
@@ -40,7 +40,7 @@ fn confirm(deployment: Deployment) -> Vec<Effect> {
 
 /// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for
 /// confirmation.
-fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
+fn choose_options(deployment: Deployment, cluster: &Arc<ClusterState>) -> Vec<Effect> {
     let Some(at_start) = cluster.at_start_of(&Change::Deploy(deployment.clone())) else {
         return confirm(deployment);
     };
@@ -50,12 +50,15 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
     let allows_extra = true;
     let with_extra = deployment.clone().with_options(allows_extra, None);
     if !is_possible(&deployment) && is_possible(&with_extra) {
-        let allow = option_entry("Allow one more droplet during the release", with_extra);
+        let cluster = Arc::clone(cluster);
+        let allow = ListEntry::new("Allow one more droplet during the release", "", move || {
+            choose_options(with_extra.clone(), &cluster)
+        });
         return vec![Effect::overlay(List::new("The maximum is reached", vec![allow]))];
     }
 
     let Some(choice) = deployment.retirement_choice(observation, spec, policy) else {
-        return confirm(deployment);
+        return offer_extra(deployment, cluster);
     };
     let title = if choice.is_base_bad {
         "The base droplet runs the bad version"
@@ -63,15 +66,34 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
         "The base droplet runs another version"
     };
     let retires_by_default = choice.retires_by_default();
-    let serve = option_entry("Let it go on serving", choice.keeping);
-    let retire = option_entry("Let a clone take its place", choice.retiring);
+    let serve = option_entry("Let it go on serving", choice.keeping, cluster);
+    let retire = option_entry("Let a clone take its place", choice.retiring, cluster);
     let entries = if retires_by_default { vec![retire, serve] } else { vec![serve, retire] };
     let list = List::new(title, entries);
     vec![Effect::overlay(list)]
 }
 
-fn option_entry(label: &str, deployment: Deployment) -> ListEntry {
-    ListEntry::new(label, "", move || confirm(deployment.clone()))
+fn option_entry(label: &str, deployment: Deployment, cluster: &Arc<ClusterState>) -> ListEntry {
+    let cluster = Arc::clone(cluster);
+    ListEntry::new(label, "", move || offer_extra(deployment.clone(), &cluster))
+}
+
+/// Offers one more droplet if that makes a rollback faster, and then asks for confirmation.
+fn offer_extra(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
+    let Some(at_start) = cluster.at_start_of(&Change::Deploy(deployment.clone())) else {
+        return confirm(deployment);
+    };
+    let Situation { observation, spec, policy } = at_start.situation();
+    let Some(faster) = deployment.faster_with_extra(observation, spec, policy) else {
+        return confirm(deployment);
+    };
+
+    let gain = faster.describe_gain();
+    let allow = ListEntry::new("Allow one more droplet meanwhile", &gain, move || {
+        confirm(faster.deployment.clone())
+    });
+    let stay = ListEntry::new("Stay within the maximum", "", move || confirm(deployment.clone()));
+    vec![Effect::overlay(List::new("The maximum slows the rollback down", vec![allow, stay]))]
 }
 
 /// Returns the account's snapshots, the newest first, each with what matters for a release.

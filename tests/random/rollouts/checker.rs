@@ -132,14 +132,18 @@ impl Checker<'_> {
         self.outcome.attempts.iter().find(|attempt| {
             !matches!(
                 attempt.task,
-                Task::RebootAll | Task::RollingPatch | Task::Replace | Task::ReplaceTwice(_)
+                Task::RebootAll
+                    | Task::RollingPatch
+                    | Task::Replace
+                    | Task::ReplaceTwice(_)
+                    | Task::Rush
             ) && (attempt.from_second..=attempt.until_second).contains(&second)
         })
     }
 
     fn is_exception(&self, release: &Attempt, before: &Tick, after: &Tick) -> bool {
         let is_rollback = release.task == Task::Rollback || after.is_rolled_back;
-        let is_swap_of_extra = before.droplets > self.shift.max;
+        let is_swap_of_extra = before.counted() > self.shift.max;
         if is_rollback || is_swap_of_extra {
             return true;
         }
@@ -233,7 +237,7 @@ impl Checker<'_> {
         let failed = last.failed_requests - first.failed_requests;
         failed > (last.requests - first.requests) * FAILING_SHARE
             && ticks.iter().any(|tick| tick.is_overloaded)
-            && last.droplets < self.shift.max
+            && last.counted() < self.shift.max
     }
 }
 

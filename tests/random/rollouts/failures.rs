@@ -17,7 +17,7 @@ const BEFORE_S: u64 = 3 * STEP_S;
 /// Returns the first breach of the law during an attempt.
 pub fn check(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<String> {
     let Attempt { task, from_second, until_second, .. } = *attempt;
-    if matches!(task, Task::Rollback | Task::RebootAll | Task::RollingPatch) {
+    if matches!(task, Task::Rollback | Task::RebootAll | Task::RollingPatch | Task::Rush) {
         return None;
     }
     let is_release = !matches!(task, Task::Replace | Task::ReplaceTwice(_));

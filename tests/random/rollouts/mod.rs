@@ -13,5 +13,6 @@ mod run;
 mod score;
 mod series;
 mod shift;
+mod small_sites;
 mod updates;
 mod verdicts;

@@ -2,7 +2,7 @@
 
 use super::checker::check;
 use super::run::{Outcome, run};
-use super::shift::{Shift, Surge, Task};
+use super::shift::{Ramp, Shift, Surge, Task};
 use crate::sample::sample;
 
 const WAITING: &str = "Waiting for less load before taking out";
@@ -51,6 +51,34 @@ fn a_waiting_release_lets_the_cluster_scale_up() {
     let outcome = passes(&Shift { has_service: true, ..surging(14, 300) });
     assert!(outcome.failed_requests() < 1.0 && minutes(&outcome) < 40, "{outcome}");
     assert!(outcome.counts().last() >= Some(&11), "{outcome}");
+}
+
+/// Three droplets, and a rush that starts when the base droplet's successor is created.
+fn rush_before_retirement(rule: &'static str, max: usize, add: f64) -> Shift {
+    let mut shift = Shift::new(3, 50.0, max, Task::Release);
+    shift.ramps.push(Ramp { at_minute: 24, minutes: 0, add });
+    Shift { rule, has_service: true, retires_base: true, ..shift }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn an_overload_withdraws_no_version_that_has_replaced_every_clone() {
+    let outcome = run(&rush_before_retirement("target.cpu = 60", 4, 400.0));
+    let end = outcome.ticks.last().unwrap();
+    assert_eq!(outcome.attempts[0].result, Some(Ok(())), "{outcome}");
+    assert!(end.is_base_retired && end.members.len() == 4, "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_base_droplet_stays_in_a_rush_if_the_spending_limit_allows_no_further_clone() {
+    let rule = "target.cpu = 60\nmax_monthly_cost = 48";
+    let outcome = passes(&rush_before_retirement(rule, 8, 200.0));
+    assert_eq!(outcome.counts().last(), Some(&4), "{outcome}");
+    assert!(!outcome.ticks.last().unwrap().is_base_out, "{outcome}");
+
+    let calm = passes(&rush_before_retirement(rule, 8, 0.0));
+    assert!(calm.ticks.last().unwrap().is_base_retired, "{calm}");
 }
 
 #[test]

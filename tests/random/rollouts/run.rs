@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{
-    Droplet, RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
+    Droplet, RETIRED_TAG, RecordedReason, Release, ReleaseState, Role, ScalingRecord,
+    parse_replaces,
 };
 use dropscale::model::release::ReleaseProgress;
 use dropscale::observe::MetricSelection;
@@ -35,6 +36,10 @@ const BREAKING: &str = "breaking";
 
 const IDLE_SHARE: f64 = 0.02;
 
+/// How busy `max` droplets are in a [`Task::Rush`].
+const RUSH_PERCENT: f64 = 70.0;
+const RUSH_TIME: Duration = Duration::from_mins(30);
+
 const LONGEST_TASK: Duration = Duration::from_hours(6);
 const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
@@ -59,9 +64,15 @@ pub struct Tick {
     pub is_overloaded: bool,
     pub is_rolled_back: bool,
     pub is_base_out: bool,
+    pub is_base_retired: bool,
 }
 
 impl Tick {
+    /// Returns the number of droplets that count towards `max`.
+    pub fn counted(&self) -> usize {
+        self.droplets - usize::from(self.is_base_retired)
+    }
+
     /// Returns true if a sample can show 90% CPU.
     pub fn is_busy(&self) -> bool {
         self.demand >= 0.86 * self.serving.len() as f64
@@ -151,6 +162,7 @@ struct Stage {
     setup: ClusterSetup,
     nonces: Nonces,
     is_strict: bool,
+    retires_base: bool,
     patch: Patch,
     started_at: Instant,
     outcome: Mutex<Outcome>,
@@ -207,6 +219,7 @@ impl Stage {
             setup: shift.setup(),
             nonces: simulation.nonces,
             is_strict: shift.is_strict,
+            retires_base: shift.retires_base,
             patch: shift.patch,
             started_at: Instant::now(),
             outcome: Mutex::default(),
@@ -282,7 +295,7 @@ impl Stage {
             sleep(PAUSE_BETWEEN_TASKS).await;
             let from_second = self.second();
             self.say(&format!("$ {task:?}"));
-            let result = timeout(LONGEST_TASK, Box::pin(self.carry_out(task))).await.ok();
+            let result = timeout(LONGEST_TASK, Box::pin(self.carry_out(task, shift))).await.ok();
             self.say(&format!("{result:?}"));
 
             let attempt = Attempt { task, from_second, until_second: self.second(), result };
@@ -296,7 +309,7 @@ impl Stage {
         driving::controller(self.cloud.clone(), spec, policy, self.nonces.clone())
     }
 
-    async fn carry_out(&self, task: Task) -> Result<(), ReleaseError> {
+    async fn carry_out(&self, task: Task, shift: &Shift) -> Result<(), ReleaseError> {
         match task {
             Task::Release
             | Task::ReleaseWithExtra
@@ -314,6 +327,12 @@ impl Stage {
                 let later = Box::pin(self.replace(Duration::from_secs(seconds)));
                 let (first, second) = tokio::join!(Box::pin(self.replace(Duration::ZERO)), later);
                 first.and(second)
+            }
+            Task::Rush => {
+                let rate = shift.max as f64 * RUSH_PERCENT;
+                self.world.with(|world| world.set_load_factor(rate / shift.rate()));
+                sleep(RUSH_TIME).await;
+                Ok(())
             }
         }
     }
@@ -382,7 +401,13 @@ impl Stage {
     async fn follow(&self, deployment: &Deployment) -> Result<(), ReleaseError> {
         let say = |text: &str| self.say(text);
         let mut controller = self.controller();
-        let end = Box::pin(controller.deploy(deployment, &say, Arc::new(|_| {}), pending())).await;
+        let mut deployment = deployment.clone();
+        if self.retires_base {
+            let seen = controller.read_for_release().await.unwrap();
+            deployment =
+                deployment.with_default_retirement(&seen, &self.setup.spec, &self.setup.policy);
+        }
+        let end = Box::pin(controller.deploy(&deployment, &say, Arc::new(|_| {}), pending())).await;
         if let Some(seen) = &end.observation {
             self.say(
                 &ReleaseProgress::new(seen, &self.setup.spec, &self.setup.policy).text.plain(),
@@ -470,6 +495,7 @@ fn truth(world: &World, second: u64) -> Tick {
         is_base_out: !world
             .droplets()
             .any(|it| it.name == "web-base" && members.contains_key(&it.id)),
+        is_base_retired: world.droplets().any(|droplet| droplet.tags.contains(RETIRED_TAG)),
         is_rolled_back: release.is_some_and(|release| release.state == ReleaseState::Rejected),
     }
 }

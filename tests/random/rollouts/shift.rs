@@ -36,6 +36,8 @@ pub enum Task {
     Replace,
     /// The same in two terminals. The second one confirms this many seconds later.
     ReplaceTwice(u64),
+    /// The person only watches half an hour of traffic that needs `max` droplets.
+    Rush,
 }
 
 impl Task {
@@ -119,6 +121,8 @@ pub struct Shift {
     /// The share of its processors at which a droplet is full.
     pub full_at: f64,
     pub is_strict: bool,
+    /// Whether a base droplet with another version leaves by default, as it does with the command.
+    pub retires_base: bool,
     /// How much later than usual the first task starts.
     pub delay: Duration,
     pub tasks: Vec<Task>,
@@ -145,6 +149,7 @@ impl Shift {
             troubles: Vec::new(),
             full_at: 1.0,
             is_strict: false,
+            retires_base: false,
             delay: Duration::ZERO,
             tasks: vec![task],
         }

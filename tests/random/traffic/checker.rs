@@ -38,7 +38,8 @@ fn answer_minutes(day: &Day) -> u32 {
 fn check_limits(day: &Day, outcome: &Outcome) -> Option<String> {
     outcome.minutes.iter().enumerate().find_map(|(minute, truth)| {
         let minimum = promises::check_minimum(truth.droplets, day.min);
-        let maximum = promises::check_maximum(truth.droplets, day.max, false);
+        let maximum =
+            promises::check_maximum(truth.droplets, day.max, promises::BeyondMaximum::default());
         minimum.and(maximum).err().map(|breach| format!("limits: at {minute}m, {breach}"))
     })
 }

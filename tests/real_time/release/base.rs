@@ -22,16 +22,20 @@ impl Site {
 }
 
 #[test]
-fn a_release_retires_the_base_droplet_and_its_rollback_puts_it_back() {
+fn a_release_retires_the_base_droplet_and_its_rollback_names_it() {
     let site = Site::with_built_image(0, "");
     let released = site.run("deploy built --yes", 0);
     assert_eq!((site.versions(), site.is_base_serving()), (vec!["built".to_owned()], false));
     assert_eq!(released.document.get("outdated_base"), None);
 
     let rolled_back = site.run("rollback --yes -o text", 0);
-    rolled_back.says("First, base returns").says("take it out again with `dropscale detach base`");
-    assert!(!rolled_back.text.contains("dropscale deploy"), "{}", rolled_back.text);
-    assert_eq!((site.versions(), site.is_base_serving()), (vec!["snap".to_owned()], true));
+    let (_, end) = rolled_back.text.split_once("\nThe base droplet base is retired").unwrap();
+    assert!(end.contains("`dropscale attach base`"), "{end}");
+    assert_eq!((site.versions(), site.is_base_serving()), (vec!["snap".to_owned()], false));
+
+    let before = changes(site.api.requests());
+    site.run("detach base --yes", 0).says("base is retired");
+    assert_eq!(changes(site.api.requests()), before);
 }
 
 #[test]
@@ -62,7 +66,9 @@ fn a_terminal_recommends_the_retirement() {
 #[test]
 fn a_base_droplet_that_cannot_leave_is_named_last() {
     let site = Site::with_built_image(1, "max = 2");
-    let document = site.run("deploy built --extra --yes", 0).document;
+    site.run("deploy built --extra --retire-base=false --yes", 0);
+    site.run("limits --max 1 --until 1h --yes", 0);
+    let document = site.run("deploy built --yes", 0).document;
     assert_eq!(document["outdated_base"]["name"], "base", "{document}");
     assert_eq!(document["outdated_base"]["snapshot"], "snap", "{document}");
 
@@ -83,9 +89,10 @@ fn a_rollback_retires_a_base_droplet_with_the_bad_version() {
 fn a_rollback_fails_while_the_base_droplet_has_to_serve_the_bad_version() {
     let site = Site::new(1, "");
     site.run("deploy a --yes", 0);
-    site.run("limits --max 2 --until 1h --yes", 0);
+    site.run("rollback --retire-base=false --yes", 0);
+    site.run("limits --max 1 --until 1h --yes", 0);
 
-    for line in ["rollback --extra --yes", "rollback --from a --yes"] {
+    for line in ["rollback --from a --yes", "rollback --from a --extra --yes"] {
         let ended = site.run(line, 1);
         ended.says("a is still served by base").says("room for one more clone");
         assert_eq!(ended.document["success"], false);
@@ -93,7 +100,7 @@ fn a_rollback_fails_while_the_base_droplet_has_to_serve_the_bad_version() {
     site.run("rollback --from a --retire-base=false --yes", 0);
     assert_eq!((site.versions(), site.is_base_serving()), (vec!["snap".to_owned()], true));
 
-    site.run("limits --max 3 --until 1h --yes", 0);
+    site.run("limits --max 2 --until 1h --yes", 0);
     site.run("rollback --from a --yes", 0);
     assert!(!site.is_base_serving());
 }
@@ -123,11 +130,36 @@ fn yes_does_not_let_a_resize_bring_back_the_version_of_the_base_droplet() {
 }
 
 #[test]
-fn the_plan_warns_if_the_retirement_fills_the_cluster() {
-    for (max, is_full) in [(3, true), (4, false)] {
-        let site = Site::new(1, &format!("max = {max}\n"));
-        site.api.world.with(|world| world.add_built_image("built", Flaw::None));
-        let plan = site.run("deploy built --dry-run", 0).text;
-        assert_eq!(plan.contains("the next release needs --extra"), is_full, "{plan}");
+fn the_plan_says_that_a_retired_base_droplet_is_billed_beyond_the_maximum() {
+    let site = Site::with_built_image(1, "max = 2");
+    site.run("deploy built --dry-run", 3).says("with --extra");
+    site.run("deploy built --retire-base --dry-run", 3).says("with --extra");
+    site.run("deploy built --extra --dry-run", 0).says("also beyond the maximum");
+}
+
+#[test]
+fn a_terminal_offers_a_rollback_one_more_droplet_if_that_saves_a_round() {
+    const OFFER: &str = "With one droplet more than the maximum";
+
+    let site = Site::with_built_image(1, "max = 3");
+    site.run("deploy built --yes", 0);
+    for (typed, most) in [("y\nn\n", 5), ("\nn\n", 4)] {
+        let shown = site.in_terminal("rollback", typed);
+        assert!(shown.contains(OFFER), "{shown}");
+        assert!(shown.contains(&format!("at most {most} droplets at once")), "{shown}");
     }
+
+    site.run("limits --max 4 --until 1h --yes", 0);
+    let shown = site.in_terminal("rollback", "n\n");
+    assert!(!shown.contains(OFFER), "{shown}");
+}
+
+#[test]
+fn the_plan_of_a_rollback_says_that_it_has_inherited_extra() {
+    const WARNING: &str = "the last release had --extra";
+
+    let site = Site::with_built_image(0, "max = 1");
+    site.run("deploy built --extra --yes", 0);
+    site.run("rollback --dry-run", 0).says(WARNING);
+    assert!(!site.run("rollback --extra --dry-run", 0).text.contains(WARNING));
 }

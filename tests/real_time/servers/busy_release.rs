@@ -54,3 +54,35 @@ fn reboots_that_would_overload_the_rest_lose_no_request() {
         assert_none_failed(proxy);
     }
 }
+
+#[test]
+#[ignore = "needs Linux and haproxy"]
+fn a_small_cluster_has_all_its_places_for_a_rush_after_two_releases_and_a_rollback() {
+    let clock = TrafficClock::new();
+    let world = SharedWorld::new(&scenario(1, 0.4), 1, clock.clone()).unwrap();
+    let site = Site { api: Api::serve(world), home: tempfile::tempdir().unwrap() };
+    let settings = "min = 2\nmax = 4\nscaling_interval = '10s'";
+    let names = NAMES.replace("load = 90.0", "load = 60.0");
+    site.configure(&format!("{names}{settings}\n{}", TIMING.replace("drain = 0", "drain = 3")));
+    let proxy = Proxy::start(&site.api.world, &clock, site.home.path());
+
+    for name in ["second", "third"] {
+        site.api.world.with(|world| world.add_built_image(name, Flaw::None));
+        site.run(&format!("deploy {name} --yes"), 0);
+    }
+    site.run("rollback --from third --yes", 0);
+    assert_eq!(site.versions(), ["second"; 2]);
+
+    // Two droplets just cope with the first wave, and the second one needs all four.
+    let mut service = site.start("auto --watch");
+    site.api.world.with(|world| world.set_load_factor(2.4));
+    poll::until("four droplets", || site.api.members().len() == 4);
+    site.api.world.with(|world| world.set_load_factor(4.0));
+    let (before, _) = proxy.responses();
+    poll::until("the rush", || proxy.responses().0 > before + 500.0);
+    service.child.kill().unwrap();
+
+    assert_eq!(site.versions(), ["second"; 4]);
+    assert!(!site.api.members().contains(&"base".to_owned()));
+    assert_none_failed(proxy);
+}

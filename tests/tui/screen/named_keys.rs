@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use dropscale::cluster::{
     DETACHED_TAG, DropletStatus, Health, Lock, Member, Membership, Metric, Nonce, PROTECT_TAG,
-    Reading, TemporaryLimits,
+    RETIRED_TAG, Reading, Release, ReleaseState, TemporaryLimits, Version,
 };
 use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::ConfirmedReplacement;
@@ -232,6 +232,27 @@ fn nothing_is_advised_for_a_clone_whose_successor_is_on_its_way() {
             seen.members[2].droplet.tags.push(format!("dropscale-series:web:{until}:aa:bastion"));
         });
         assert_eq!(screen.app.advised_keys().len(), advised);
+    }
+}
+
+#[test]
+fn at_the_maximum_the_headline_names_a_retired_base_droplet_with_the_version_in_use() {
+    for (percent, has_version) in pairs([84.0, 100.0], [true, false]) {
+        let state = with_targets(Fixture::new(5).max(4), &[(percent, 150.0); 8]);
+        let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+        observe(&mut screen, |seen| {
+            let old = seen.snapshot.clone().unwrap();
+            let size = seen.members[0].droplet.size.slug.clone();
+            let [same, other] = [old.id, 7].map(|image| Version { image, size: size.clone() });
+            let (in_use, other) = if has_version { (same, other) } else { (other, same) };
+            let state = ReleaseState::Accepted;
+            seen.release = Some(Release { number: 2, state, in_use, other, has_extra: false });
+            seen.members[0].droplet.image = Some(old);
+            seen.members[0].droplet.tags.push(RETIRED_TAG.to_owned());
+            seen.members[0].attached = false;
+        });
+        screen.expect("L raises the limit");
+        assert_eq!(screen.text().contains("web-base is idle"), has_version, "{}", screen.text());
     }
 }
 

@@ -186,6 +186,47 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.expect("hold the state of the cluster");
 }
 
+fn set_maximum(screen: &mut Screen, max: usize) {
+    screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).max = max);
+}
+
+#[test]
+fn going_back_offers_one_more_droplet_if_that_saves_a_round() {
+    for (max, is_offered) in [(5, true), (6, false)] {
+        let mut screen = after_release(ReleaseState::Accepted, "few");
+        screen.update_observation(|seen| {
+            for member in &mut seen.members[1..] {
+                member.droplet.image = Some(seen.snapshots[1].clone());
+            }
+        });
+        set_maximum(&mut screen, max);
+        screen.keys("t");
+        screen.press(KeyCode::Enter);
+        let text = screen.text();
+        assert_eq!(text.contains("The maximum slows the rollback down"), is_offered, "{text}");
+        if is_offered {
+            screen.press(KeyCode::Enter);
+        }
+        screen.expect("with up to 3 extra droplets");
+    }
+}
+
+#[test]
+fn a_release_at_the_maximum_still_asks_about_the_base_droplet() {
+    let mut screen = with_new_snapshot();
+    screen.update_observation(|seen| {
+        let built = Image { droplet: None, ..seen.snapshots[1].clone() };
+        seen.snapshots = [seen.snapshots[0].clone(), built].into();
+        seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
+    });
+    set_maximum(&mut screen, 3);
+    screen.keys("N");
+    for question in ["The maximum is reached", "The base droplet runs another", "takes the place"] {
+        screen.press(KeyCode::Enter);
+        screen.expect(question);
+    }
+}
+
 #[test]
 fn only_a_rollback_goes_before_the_canary_of_a_release() {
     let during_canary = |keys: &str| {

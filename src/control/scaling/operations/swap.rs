@@ -30,9 +30,6 @@ const NOT_CREATED: ResultText = ResultText::unfinished([
     "are still being created, and will be removed later",
 ]);
 
-/// A successor only exceeds the count during the release.
-const IS_LASTING: bool = false;
-
 /// The results of some clones, with their positions in the operation.
 type Results = Vec<(usize, DropletResult)>;
 
@@ -135,9 +132,15 @@ impl<'a> Swap<'a> {
         DropletWork { run: self.run, index }
     }
 
+    /// Returns true if the step only adds the clone that stays in place of the base droplet.
+    fn is_lasting(&self) -> bool {
+        self.replaced == self.rollout.observation.base.as_slice()
+            && self.rollout.needs_lasting_clone()
+    }
+
     /// Returns for how many of the successors there is room once these clones are gone.
     fn room_without(&self, gone: &[DropletId]) -> usize {
-        self.rollout.room_without(gone, IS_LASTING).unwrap_or(0).min(self.replaced.len())
+        self.rollout.room_without(gone, self.is_lasting()).unwrap_or(0).min(self.replaced.len())
     }
 
     async fn add(&self, positions: Range<usize>, observation: &Observation) -> Results {
@@ -172,7 +175,8 @@ impl<'a> Swap<'a> {
 
         let policy = &self.run.policy.in_force(&current);
         let record = self.rollout.record.clone();
-        Rollout { observation: &current, policy, record, ..*self.rollout }.room(IS_LASTING)?;
+        Rollout { observation: &current, policy, record, ..*self.rollout }
+            .room(self.is_lasting())?;
         Ok(current)
     }
 

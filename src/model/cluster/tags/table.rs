@@ -45,7 +45,7 @@ pub const PROTECT_TAG: &str = "dropscale:protect";
 pub const DETACHED_TAG: &str = "dropscale-detached";
 
 /// The tag of a base droplet that a release has taken out of the load balancer.
-pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
+pub const RETIRED_TAG: &str = "dropscale-retired";
 
 /// The starts by which frequent searches skip a tag without parsing it.
 pub(super) const OWNERSHIP: &str = "dropscale:clone:";

@@ -2,9 +2,11 @@
 //! exists, and again under the lock.
 //!
 //! `named_rollback` decides what `rollback --from` does, and a `renewal` keeps the version in use.
-//! `retirement` decides about a base droplet that would go on serving another version.
+//! `retirement` decides about a base droplet that would go on serving another version, and
+//! `extra` finds out whether a rollback would be faster with one more droplet.
 
 mod check;
+mod extra;
 mod feasible;
 pub(super) mod named_rollback;
 mod renewal;
@@ -40,6 +42,8 @@ pub struct Deployment {
     pub retires_base: Option<bool>,
     /// Whether the base droplet leaves by default. Unlike `retires_base`, that never blocks a release.
     pub prefers_retirement: bool,
+    /// Whether a rollback has `--extra` only because the release before it had.
+    pub inherits_extra: bool,
 }
 
 /// The ID of a snapshot that does not exist yet.
@@ -196,6 +200,7 @@ impl Deployment {
 
     pub(super) fn new(release: Release, observation: &Observation) -> Self {
         let snapshot = observation.image_name(release.target().image);
+        let inherits_extra = release.has_extra && release.state == ReleaseState::Rejected;
         Self {
             release,
             snapshot,
@@ -205,6 +210,7 @@ impl Deployment {
             is_resumed: false,
             retires_base: None,
             prefers_retirement: false,
+            inherits_extra,
         }
     }
 
@@ -213,6 +219,7 @@ impl Deployment {
     #[must_use]
     pub fn with_options(mut self, has_extra: bool, retires_base: Option<bool>) -> Self {
         self.release.has_extra |= has_extra;
+        self.inherits_extra &= !has_extra;
         Self { retires_base, ..self }
     }
 

@@ -81,7 +81,7 @@ impl Deployment {
         Rollout::running(&after, spec, policy).is_some_and(|rollout| rollout.must_retire_base())
     }
 
-    fn after_start(
+    pub(super) fn after_start(
         &self,
         observation: &Observation,
         spec: &ClusterSpec,

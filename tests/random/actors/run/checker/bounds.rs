@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::Checker;
 use super::seen::{Seen, now_of};
-use crate::random::promises;
+use crate::random::promises::{self, BeyondMaximum};
 
 impl Checker {
     /// Records that a person has run a command.
@@ -68,8 +68,13 @@ impl Checker {
         if !self.is_calm(now) || !self.are_new_found {
             return None;
         }
-        let count =
-            promises::check_maximum(self.members().count(), self.policy.max, self.has_extra());
+        let base = self.droplets.iter().find(|(_, seen)| seen.name == self.spec.base_droplet);
+        let tags = self.members().flat_map(|seen| &seen.tags);
+        let beyond = BeyondMaximum {
+            has_extra: self.has_extra(),
+            ..BeyondMaximum::new(base.map(|(id, _)| *id), tags)
+        };
+        let count = promises::check_maximum(self.members().count(), self.policy.max, beyond);
         let cost =
             promises::check_spending(self.monthly_cost().into(), self.configured.max_monthly_cost);
         count.and(cost).err().map(|breach| breach.to_string())

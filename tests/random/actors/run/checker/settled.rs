@@ -1,7 +1,7 @@
 //! The expected final state: nothing is unfinished, no operation tag remains, and every clone
 //! serves unless a person changed it.
 
-use dropscale::cluster::{OperationTag, PROTECT_TAG, Release, Version};
+use dropscale::cluster::{OperationTag, PROTECT_TAG, RETIRED_TAG, Release, Version};
 use dropscale::simulator::World;
 
 use super::super::releases::SIZES;
@@ -120,7 +120,9 @@ impl Checker {
         let is_removable = clones.iter().any(|d| !d.tags.contains(PROTECT_TAG) && !is_last(d));
         let explain = |breach: Breach| format!("{breach}: {:?}", describe());
         if is_removable && serving > min {
-            promises::check_maximum(clones.len() + 1, max, false).map_err(explain)?;
+            let is_base_replaced = self.members().any(|seen| seen.tags.contains(RETIRED_TAG));
+            let beyond = promises::BeyondMaximum { has_extra: false, is_base_replaced };
+            promises::check_maximum(clones.len() + 1, max, beyond).map_err(explain)?;
         }
         if self.can_add(world) && self.members().count() < max {
             promises::check_minimum(serving, min).map_err(explain)?;

@@ -92,6 +92,7 @@ fn release(number: u64, lacks_snapshot: bool) -> WaitingChange {
         is_resumed: false,
         retires_base: None,
         prefers_retirement: false,
+        inherits_extra: false,
     };
     Operation::requested(Change::Deploy(deployment)).into()
 }
