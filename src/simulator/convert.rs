@@ -74,6 +74,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         region: droplet.region.clone(),
         image: Some(image),
         vpc: Some(droplet.vpc.clone()),
+        subnet: droplet.subnet.clone(),
         tags: droplet.tags.iter().cloned().collect(),
         addresses: droplet.addresses().into_iter().map(to_address).collect(),
         has_volumes: false,

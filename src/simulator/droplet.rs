@@ -39,6 +39,8 @@ pub struct Droplet {
     pub size: Size,
     pub region: String,
     pub vpc: String,
+    /// Its subnet, unless that is the default one.
+    pub subnet: Option<String>,
     /// The id of its image.
     pub image: u64,
     /// When it was created, in milliseconds since 1970.
@@ -93,6 +95,7 @@ impl Droplet {
             size,
             region,
             vpc,
+            subnet: None,
             image,
             created_at_ms: now_ms,
             tag_history: VecDeque::from([(i64::MIN, BTreeSet::new()), (now_ms, tags.clone())]),

@@ -62,6 +62,7 @@ pub fn droplet(number: u64) -> Droplet {
         region: "nyc3".to_owned(),
         image: None,
         vpc: None,
+        subnet: None,
         tags: vec!["web".to_owned()],
         addresses: Vec::new(),
         has_volumes: false,

@@ -42,6 +42,24 @@ async fn a_clone_gets_the_networks_of_the_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_clone_gets_the_subnet_of_the_base_droplet_unless_its_network_is_configured() {
+    for setting in ["none", "vpc", "region"] {
+        let mut bench = with("");
+        bench.by_hand("web-base", |world, id| world.set_subnet(id, Some("apps")));
+        let base = bench.look().await.members.remove(0).droplet;
+        let configured = &mut Arc::make_mut(&mut bench.spec).clone;
+        match setting {
+            "vpc" => configured.vpc = base.vpc,
+            "region" => configured.region = Some(base.region),
+            _ => {}
+        }
+
+        let expected = (setting == "none").then_some("apps");
+        assert_eq!(added(&bench).await.subnet.as_deref(), expected, "{setting}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_clone_joins_the_project_of_the_load_balancer() {
     let bench = with("");
     added(&bench).await;

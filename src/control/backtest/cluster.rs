@@ -55,6 +55,7 @@ pub(crate) fn member(
         region: String::new(),
         image: None,
         vpc: None,
+        subnet: None,
         tags: vec![spec.tag.clone()],
         addresses: Vec::new(),
         has_volumes: false,

@@ -75,6 +75,7 @@ impl RecordedDroplet {
             region: String::new(),
             image: None,
             vpc: None,
+            subnet: None,
             tags: Vec::new(),
             addresses: Vec::new(),
             features: Vec::new(),

@@ -37,6 +37,8 @@ pub struct NewDroplet {
     pub image: u64,
     /// The VPC's UUID; the region's default VPC if missing.
     pub vpc: Option<String>,
+    /// The subnet's UUID; the VPC's default subnet if missing.
+    pub subnet: Option<String>,
     /// Whether the droplet can only be reached from its VPC.
     pub is_private: bool,
     /// Whether the droplet gets an IPv6 address.
@@ -66,6 +68,9 @@ impl NewDroplet {
             && !vpc.is_empty()
         {
             put("vpc_uuid", json!(vpc));
+        }
+        if let Some(subnet) = &self.subnet {
+            put("subnet_uuid", json!(subnet));
         }
         if self.is_private {
             put("public_networking", json!(false));
@@ -282,6 +287,7 @@ mod tests {
             size: "s-1vcpu-1gb".into(),
             image: 133_741_337,
             vpc: None,
+            subnet: None,
             is_private: false,
             has_ipv6: false,
             ssh_keys: vec![],

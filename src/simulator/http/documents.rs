@@ -127,6 +127,7 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
         "region": region(&droplet.region),
         "tags": droplet.tags,
         "vpc_uuid": droplet.vpc,
+        "subnet_uuid": droplet.subnet,
     })
 }
 

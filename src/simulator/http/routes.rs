@@ -252,6 +252,7 @@ fn parse_new_droplet(request: &Request) -> Result<NewDroplet> {
         size: request.text("size")?.to_owned(),
         image: image.unwrap_or_default(),
         vpc: request.body["vpc_uuid"].as_str().map(str::to_owned),
+        subnet: request.body["subnet_uuid"].as_str().map(str::to_owned),
         tags,
         monitoring: request.body["monitoring"].as_bool().unwrap_or(false),
         is_private: request.body["public_networking"] == false,

@@ -87,8 +87,16 @@ impl World {
             is_private: new.is_private,
             has_ipv6: new.has_ipv6,
         });
+        self.set_subnet(id, new.subnet.as_deref());
         let boot_ms = self.start_boot(id);
         Ok((id, self.add_action(id, "create", boot_ms)))
+    }
+
+    /// Puts a droplet into a subnet of its VPC, or into the default one.
+    pub fn set_subnet(&mut self, id: u64, subnet: Option<&str>) {
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.subnet = subnet.map(str::to_owned);
+        }
     }
 
     fn check_new_droplet(&self, new: &NewDroplet) -> Result<(), ApiError> {

@@ -45,6 +45,7 @@ pub fn new_droplet() -> NewDroplet {
         size: "s-1vcpu-1gb".into(),
         image: 133_741_337,
         vpc: Some("760e09ef-dc84-11e8-981e-3cfdfeaae000".into()),
+        subnet: None,
         is_private: false,
         has_ipv6: false,
         ssh_keys: vec!["289794".into()],

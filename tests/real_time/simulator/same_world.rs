@@ -49,6 +49,7 @@ fn web002(image: u64) -> NewDroplet {
         tags: vec!["web".to_owned(), "up:1".to_owned()],
         monitoring: true,
         vpc: None,
+        subnet: None,
         is_private: false,
         has_ipv6: false,
         ssh_keys: Vec::new(),

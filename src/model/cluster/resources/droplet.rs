@@ -131,6 +131,9 @@ pub struct Droplet {
     pub image: Option<Image>,
     /// The id of its VPC.
     pub vpc: Option<String>,
+    /// The id of its subnet, if the API names one.
+    #[serde(skip)]
+    pub subnet: Option<String>,
     pub tags: Vec<String>,
     pub addresses: Vec<Address>,
     /// The API's names of enabled features, such as `monitoring`.
@@ -185,6 +188,7 @@ impl Droplet {
             region: "nyc3".to_owned(),
             image: None,
             vpc: None,
+            subnet: None,
             tags: vec!["web".to_owned()],
             addresses: Vec::new(),
             has_volumes: false,

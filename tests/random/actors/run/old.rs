@@ -63,6 +63,7 @@ impl Living {
             size: base.size.slug.clone(),
             image: snapshot.id,
             vpc: None,
+            subnet: None,
             is_private: false,
             has_ipv6: false,
             ssh_keys: Vec::new(),

@@ -33,6 +33,8 @@ pub struct Droplet {
     image: Value,
     #[serde(default, deserialize_with = "optional")]
     vpc_uuid: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    subnet_uuid: Option<String>,
     // Required: a token without `tag:read` gets droplets without tags, and their locks must not
     // seem absent.
     #[serde(deserialize_with = "null_is_empty")]
@@ -130,6 +132,7 @@ impl TryFrom<Droplet> for cluster::Droplet {
                 .ok()
                 .and_then(|image| image.try_into().ok()),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
+            subnet: wire.subnet_uuid.filter(|subnet| !subnet.is_empty()),
             tags: wire.tags,
             addresses: networks.map(Address::from).collect(),
             features: wire.features,
