@@ -25,7 +25,7 @@ pub enum AlertEvent {
     CertificateExpiring,
     /// The load balancer has an error, or its requests have vanished.
     TrafficLost,
-    /// A firewall protects the base droplet, but none protects its public clones.
+    /// Clones lack the base droplet's firewalls, or their own do not work.
     ClonesUnprotected,
     /// One of the other events is over.
     Recovered,

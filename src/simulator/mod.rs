@@ -54,7 +54,7 @@ pub use shared::SharedWorld;
 pub use size::Size;
 pub use telemetry::LabelledSamples;
 pub(crate) use world::Action;
-pub use world::{Flaw, Image, LastingFault, World};
+pub use world::{Flaw, Image, LastingFault, SimulatedRule, World};
 
 /// The UUID of the account's team.
 const TEAM_ID: &str = "5df3e3004a17e242b7c20ca6c9fc25b701a47ece";

@@ -1,7 +1,9 @@
 //! Findings with their consequences. Those about droplets are shown for one and for several.
 
 use dropscale::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
-use dropscale::model::findings::{Finding, FindingKind, ReleaseFinding, group_findings};
+use dropscale::model::findings::{
+    Finding, FindingKind, FirewallFault, ReleaseFinding, group_findings,
+};
 use dropscale::policy::Limits;
 use dropscale::util::advice;
 
@@ -59,6 +61,10 @@ fn of_clusters() -> Vec<FindingKind> {
         FindingKind::DropletsOutsideCluster { droplets: vec![DropletId(77)] },
         FindingKind::FirewallGap { name: s("web"), protects_serving: false },
         FindingKind::FirewallGap { name: s("web"), protects_serving: true },
+        FindingKind::Firewall { name: s("web"), fault: FirewallFault::Failed },
+        FindingKind::Firewall { name: s("web"), fault: FirewallFault::Pending },
+        FindingKind::Firewall { name: s("web"), fault: FirewallFault::MissingDenial },
+        FindingKind::Firewall { name: s("web"), fault: FirewallFault::OnlyDenies },
         FindingKind::FutureMarker { at: now() },
         FindingKind::InvalidBackoff { until: now() },
         FindingKind::Paused { remaining: MINUTES },

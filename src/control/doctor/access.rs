@@ -8,7 +8,7 @@ use crate::control::scaling::first_tags;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{
-    AllowList, ClusterSpec, Database, Droplet, FirewallRules, Membership, Observation,
+    AllowList, ClusterSpec, Database, Droplet, Firewall, Membership, Observation, RuleAction,
     TrustedSource,
 };
 use crate::model::findings::Level;
@@ -129,15 +129,18 @@ pub(crate) async fn check_access(
 }
 
 struct AccountRules {
-    firewalls: Result<Vec<FirewallRules>, CloudError>,
+    firewalls: Result<Vec<Firewall>, CloudError>,
     databases: Result<Vec<Database>, CloudError>,
     allow_lists: Result<Vec<AllowList>, CloudError>,
 }
 
 impl AccountRules {
     async fn read(client: &Client) -> Self {
-        let reads =
-            future::join3(client.firewall_rules(), client.list_databases(), client.allow_lists());
+        let reads = future::join3(
+            client.firewalls_with_rules(),
+            client.list_databases(),
+            client.allow_lists(),
+        );
         let (firewalls, databases, allow_lists) = Box::pin(reads).await;
         Self { firewalls, databases, allow_lists }
     }
@@ -145,9 +148,9 @@ impl AccountRules {
     /// Reserved IPs need a scope of their own, so they are only read if they can make a difference.
     fn depend_on_reserved_addresses(&self, peers: &Peers<'_>) -> bool {
         let mut lists = Vec::new();
-        for FirewallRules { firewall, rules } in self.firewalls.iter().flatten() {
+        for firewall in self.firewalls.iter().flatten() {
             if firewalls::protects_others(firewall, peers) {
-                lists.extend(rules.iter().map(|rule| &rule.peers));
+                lists.extend(firewall.rules_that(RuleAction::Allow).map(|rule| &rule.peers));
             }
         }
         lists.extend(self.databases.iter().flatten().map(|database| &database.sources));
@@ -212,7 +215,7 @@ impl Peers<'_> {
             TrustedSource::Droplet(_) => format!("{name} by its ID"),
             TrustedSource::Tag(tag) => format!("{name} by the tag {tag}"),
             TrustedSource::Addresses(range) => format!("{name} as {range}"),
-            TrustedSource::Other => name.clone(),
+            TrustedSource::LoadBalancer(_) | TrustedSource::Other => name.clone(),
         }
     }
 }

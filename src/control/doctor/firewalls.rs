@@ -4,16 +4,12 @@ use shell_words::quote;
 
 use super::access::{ADMITTED_LATE, Peers};
 use super::{Diagnosis, Topic};
-use crate::model::cluster::{Firewall, FirewallRule, FirewallRules, RuleDirection};
+use crate::model::cluster::{Firewall, FirewallRule, RuleAction, RuleDirection};
 use crate::model::findings::Level;
 
-pub(super) fn check(
-    all: &[FirewallRules],
-    peers: &Peers<'_>,
-    observed_ids: &[&str],
-) -> Vec<Diagnosis> {
+pub(super) fn check(all: &[Firewall], peers: &Peers<'_>, observed_ids: &[&str]) -> Vec<Diagnosis> {
     let mut found = Vec::new();
-    for FirewallRules { firewall, rules } in all {
+    for firewall in all {
         if !observed_ids.contains(&firewall.id.as_str()) {
             found.extend(check_protection(firewall, peers));
         }
@@ -22,7 +18,7 @@ pub(super) fn check(
         }
 
         let open_rules = rules_open_to_clones(firewall, all, peers);
-        for rule in rules {
+        for rule in firewall.rules_that(RuleAction::Allow) {
             let is_open = open_rules.iter().any(|open| open.includes_traffic_of(rule));
             if !is_open {
                 found.extend(check_closed_rule(rule, firewall, peers));
@@ -32,16 +28,16 @@ pub(super) fn check(
     found
 }
 
-/// Returns the rules that admit clones to this firewall's droplets. The rules of all firewalls on a
-/// droplet add up.
+/// Returns the rules that admit clones to this firewall's droplets. What the firewalls of a droplet
+/// allow adds up.
 fn rules_open_to_clones<'a>(
     firewall: &Firewall,
-    all: &'a [FirewallRules],
+    all: &'a [Firewall],
     peers: &Peers<'_>,
 ) -> Vec<&'a FirewallRule> {
     all.iter()
-        .filter(|other| has_all_droplets_of(&other.firewall, firewall))
-        .flat_map(|other| &other.rules)
+        .filter(|other| has_all_droplets_of(other, firewall))
+        .flat_map(|other| other.rules_that(RuleAction::Allow))
         .filter(|rule| peers.are_clones_in(&rule.peers))
         .collect()
 }

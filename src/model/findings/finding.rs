@@ -96,9 +96,9 @@ impl Finding {
                 None
             },
             name: match &self.kind {
-                FindingKind::DuplicateName { name, .. } | FindingKind::FirewallGap { name, .. } => {
-                    Some(name.clone())
-                }
+                FindingKind::DuplicateName { name, .. }
+                | FindingKind::FirewallGap { name, .. }
+                | FindingKind::Firewall { name, .. } => Some(name.clone()),
                 _ => None,
             },
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::ReleaseFinding;
+use super::{FirewallFault, ReleaseFinding};
 use crate::model::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
 use crate::model::policy::Limits;
 
@@ -49,6 +49,8 @@ pub enum FindingKind {
         /// Whether the firewall protects clones until they leave the load balancer.
         protects_serving: bool,
     },
+    /// A firewall does not work for clones, although they have one.
+    Firewall { name: String, fault: FirewallFault },
     /// A scaling marker is dated in the future and ignored.
     FutureMarker { at: Timestamp },
     /// A backoff ends later than any backoff can, and is ignored.

@@ -2,7 +2,7 @@
 //!
 //! A `finding` is a fact about one droplet or the cluster. `kind` lists those facts, `check` and
 //! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
-//! releases, and `end` knows when one is over.
+//! releases, `firewall` for faults of firewalls, and `end` knows when one is over.
 //!
 //! A `notice` is the wording of a group of findings, and is what every output reads. `list` collects
 //! the notices, `rank` orders them among the other news, and `lasting` has the words for messages that
@@ -21,6 +21,7 @@ mod error_rise;
 mod explained;
 mod failure;
 mod finding;
+mod firewall;
 mod kind;
 mod lasting;
 mod list;
@@ -43,6 +44,8 @@ pub(crate) use error_rise::{ErrorRise, ErrorShares, Excuses, ResponseSamples};
 pub(crate) use failure::STATUS_PAGE;
 pub(crate) use finding::FindingKey;
 pub use finding::{Finding, Level};
+pub use firewall::FirewallFault;
+pub(crate) use firewall::{firewall_faults, may_base_be_cut_off};
 pub use kind::FindingKind;
 pub(crate) use list::{ProblemList, ProblemSources};
 pub(crate) use load::LoadText;

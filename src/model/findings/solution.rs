@@ -66,6 +66,7 @@ impl FindingGroup<'_> {
                 self.with_command("detach them, or tag them")
             }
             FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
+            FindingKind::Firewall { fault, .. } => self.with_command(fault.solution()),
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => advise!(
                 "run `sudo timedatectl set-ntp true` on the machine that wrote it, then {}",
                 dropscale("doctor --fix")

@@ -4,7 +4,9 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::io::cloud::ActionStatus;
-use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
+use crate::model::cluster::{
+    Firewall, FirewallRule, Metric, Pool, PoolEvent, RuleAction, RuleDirection, TrustedSource,
+};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
@@ -179,19 +181,55 @@ pub fn action(action: &Action, world: &World) -> Value {
 }
 
 pub fn firewall(firewall: &Firewall) -> Value {
-    let rule = |tag| json!({ "protocol": "tcp", "ports": "5432", "sources": { "tags": [tag] } });
-    let rules: Vec<Value> = firewall.rule_tags.iter().map(rule).collect();
+    let rules = |direction| -> Vec<Value> {
+        let all = firewall.rules.iter().flatten();
+        all.filter(|rule| rule.direction == direction).map(firewall_rule).collect()
+    };
+    let status = if firewall.has_failed {
+        "failed"
+    } else if firewall.pending_changes.is_empty() {
+        "succeeded"
+    } else {
+        "waiting"
+    };
+    let pending: Vec<Value> = firewall
+        .pending_changes
+        .iter()
+        .map(|change| json!({ "droplet_id": change.droplet, "removing": false, "status": status }))
+        .collect();
     json!({
         "id": firewall.id,
         "name": firewall.name,
-        "status": "succeeded",
+        "status": status,
         "created_at": "2026-01-01T00:00:00Z",
-        "inbound_rules": rules,
-        "outbound_rules": [],
-        "pending_changes": [],
+        "inbound_rules": rules(RuleDirection::Inbound),
+        "outbound_rules": rules(RuleDirection::Outbound),
+        "pending_changes": pending,
         "droplet_ids": firewall.droplets,
         "tags": firewall.tags,
     })
+}
+
+/// Returns the document of a rule. A simulated rule has one source or destination.
+fn firewall_rule(rule: &FirewallRule) -> Value {
+    let peers = match rule.peers.first() {
+        Some(TrustedSource::Tag(tag)) => json!({ "tags": [tag] }),
+        Some(TrustedSource::Addresses(range)) => json!({ "addresses": [range] }),
+        Some(TrustedSource::LoadBalancer(id)) => json!({ "load_balancer_uids": [id] }),
+        _ => json!({}),
+    };
+    let peers_key = match rule.direction {
+        RuleDirection::Inbound => "sources",
+        RuleDirection::Outbound => "destinations",
+    };
+    let ports = if rule.ports == FirewallRule::ALL_PORTS { 0 } else { *rule.ports.start() };
+
+    let mut document = json!({ "protocol": rule.protocol, "ports": ports.to_string() });
+    document[peers_key] = peers;
+    if rule.action == RuleAction::Deny {
+        document["action"] = json!("deny");
+    }
+    document
 }
 
 pub fn invoice_uuid(start_ms: i64) -> String {

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use certificates::{Certificate, DNS_ZONE, TlsSettings};
+pub use firewalls::SimulatedRule;
 pub use images::{BaseImage, Flaw, Image, SNAPSHOT_GB};
 pub use invoice::{Charge, PastInvoice};
 pub use lasting::LastingFault;

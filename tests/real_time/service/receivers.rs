@@ -123,3 +123,28 @@ fn a_clone_without_the_base_droplets_firewall_is_reported_with_the_remedy() {
     let body = &receiver.asked()[0].body;
     assert!(body.contains("doctl compute firewall add-tags"), "{body}");
 }
+
+#[test]
+fn a_denial_that_clones_lack_and_a_failed_firewall_are_reported() {
+    use dropscale::simulator::SimulatedRule::{AdmitOffice, Deny};
+
+    let api = Api::new(1, 0.25);
+    api.world.with(|world| {
+        world.add_firewall("all", &["web"]);
+        world.set_firewall_rules("all", &[AdmitOffice]);
+        world.set_firewall_status("all", true, &[]);
+        world.add_firewall("no-redis", &[]);
+        world.set_firewall_rules("no-redis", &[Deny(6379)]);
+    });
+    let receiver = Server::always(200, "ok");
+    let config = format!(
+        "notify = [{{ webhook = '{}', events = ['clones_unprotected'] }}]\n{}",
+        receiver.address,
+        super::cluster("web", "web")
+    );
+    let _service = super::Service::start(&api, &config, &[]);
+
+    poll::until("notification", || !receiver.asked().is_empty());
+    let body = &receiver.asked()[0].body;
+    assert!(body.contains("could not apply") && body.contains("denies on the base"), "{body}");
+}

@@ -554,7 +554,7 @@ fn with_firewall(droplets: usize, clone_age: Duration, tags: usize) -> ClusterSt
         name: "wall".to_owned(),
         droplets: observation.base.into_iter().collect(),
         tags: (0..tags).map(|number| format!("tag{number}")).collect(),
-        rule_tags: Vec::new(),
+        ..Default::default()
     }];
     state
 }
@@ -568,6 +568,19 @@ fn open_clones_are_reported_until_their_firewall_is_repaired() {
     };
     assert_eq!(sent(state), [(0, "clones_unprotected"), (34, "recovered")]);
     assert_eq!(sent(|_| with_firewall(1, DAY, 5)), [(0, "clones_unprotected")]);
+}
+
+#[test]
+fn an_unfinished_extension_is_only_reported_if_it_stays() {
+    let unfinished = || {
+        let mut state = with_firewall(3, DAY, 0);
+        let marker =
+            crate::model::cluster::extending_tag(&state.spec.tag, &state.spec.clone_prefix);
+        observation_mut(&mut state).members[0].droplet.tags.push(marker);
+        state
+    };
+    assert_eq!(sent(|_| unfinished()), [(5, "clones_unprotected")]);
+    assert_eq!(sent(|minute| if minute < 3 { unfinished() } else { cluster(Fixture::new(3)) }), []);
 }
 
 #[test]

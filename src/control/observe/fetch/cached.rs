@@ -157,7 +157,7 @@ impl Observer {
         if let Some(CachedFirewalls { read_at, of_base }) = status.firewalls
             && is_same_step(read_at, now, &self.spec.timing)
         {
-            self.names.set_firewalls(of_base, read_at);
+            self.names.firewalls.restore(of_base, read_at);
         }
         if is_same_step(status.at, now, &self.spec.timing) {
             self.creation_time = status.creation_time;
@@ -190,10 +190,10 @@ impl Observer {
         let balancer = observation.load_balancer.as_ref();
         let of_base = observation.firewalls.clone();
         let are_sound = of_base.iter().all(|firewall| firewall.covers_clones(&self.spec, balancer));
-        if observation.base.is_none() || !are_sound {
+        if observation.base.is_none() || !are_sound || self.names.firewalls.has_problem {
             return None;
         }
-        Some(CachedFirewalls { read_at: self.names.firewalls_read_at()?, of_base })
+        Some(CachedFirewalls { read_at: self.names.firewalls.read_at()?, of_base })
     }
 
     /// Returns the series to cache, even empty ones: droplets without an agent also cost requests.

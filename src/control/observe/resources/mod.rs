@@ -5,6 +5,7 @@ pub(super) mod account_tags;
 mod assemble;
 pub(super) mod certificates;
 pub(super) mod creation;
+mod firewalls;
 pub(super) mod other_droplets;
 mod preparation;
 pub(super) mod read;

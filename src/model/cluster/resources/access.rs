@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
-use crate::model::cluster::{Address, Droplet, Firewall};
+use crate::model::cluster::{Address, Droplet};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TrustedSource {
@@ -12,6 +12,8 @@ pub(crate) enum TrustedSource {
     Tag(String),
     /// An address, or a network such as `10.114.0.0/20`.
     Addresses(String),
+    /// A load balancer, by its ID.
+    LoadBalancer(String),
     /// An app, or a Kubernetes cluster.
     Other,
 }
@@ -30,7 +32,7 @@ impl TrustedSource {
             Self::Addresses(_) => {
                 droplet.addresses.iter().any(|address| self.names_address(&address.ip))
             }
-            Self::Other => false,
+            Self::LoadBalancer(_) | Self::Other => false,
         }
     }
 
@@ -116,19 +118,21 @@ impl Network {
     }
 }
 
-#[derive(Debug, Clone)]
-pub(crate) struct FirewallRules {
-    pub firewall: Firewall,
-    pub rules: Vec<FirewallRule>,
-}
-
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FirewallRule {
+    pub action: RuleAction,
     pub direction: RuleDirection,
     pub protocol: String,
     pub ports: RangeInclusive<u16>,
     /// The sources of an inbound rule, or the destinations of an outbound one.
     pub peers: Vec<TrustedSource>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RuleAction {
+    Allow,
+    /// Overrules what any firewall of the droplet allows.
+    Deny,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,9 +147,21 @@ impl FirewallRule {
     /// Returns true if it applies to all traffic that the other rule applies to.
     pub fn includes_traffic_of(&self, other: &Self) -> bool {
         self.direction == other.direction
-            && (self.protocol == other.protocol || self.protocol == "all")
+            && self.applies_to(&other.protocol)
             && self.ports.contains(other.ports.start())
             && self.ports.contains(other.ports.end())
+    }
+
+    /// Returns true if both rules apply to some port of the same protocol and direction.
+    pub fn shares_traffic_with(&self, other: &Self) -> bool {
+        self.direction == other.direction
+            && (self.applies_to(&other.protocol) || other.applies_to(&self.protocol))
+            && self.ports.start() <= other.ports.end()
+            && other.ports.start() <= self.ports.end()
+    }
+
+    pub fn applies_to(&self, protocol: &str) -> bool {
+        self.protocol == protocol || self.protocol == "all"
     }
 }
 

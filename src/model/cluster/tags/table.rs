@@ -47,6 +47,9 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 /// The tag of a base droplet that a release has taken out of the load balancer.
 pub const RETIRED_TAG: &str = "dropscale-retired";
 
+/// The start of the marker of an unfinished extension of firewalls.
+pub(super) const EXTENDING: &str = "dropscale-extending:";
+
 /// The starts by which frequent searches skip a tag without parsing it.
 pub(super) const OWNERSHIP: &str = "dropscale:clone:";
 pub(super) const UNCONFIRMED: &str = "dropscale-unconfirmed:";
@@ -310,6 +313,17 @@ const OPERATIONS: &[TagKind] = &[
         meaning: "`init` powered it off for a snapshot, and has to power it on",
         end: "when it is on",
         removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: EXTENDING,
+        scope: TagScope::Clones,
+        fields: "<cluster tag>:<prefix>",
+        read: |fields| fields.contains(':').then_some(TagValue::Flag),
+        carrier: Carrier::Base,
+        meaning: "Its [firewalls](clusters.md#firewalls) are being extended to clones",
+        end: "when clones have all of them, or none",
+        removers: &[Remover::Person, Remover::Undo],
         signs: &[],
     },
 ];

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
-use super::table::SECTIONS;
+use super::table::{EXTENDING, SECTIONS};
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
     Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, Reservation,
@@ -206,7 +206,10 @@ impl ClusterSpec {
                 TagScope::ClusterTag => {
                     text.eq_ignore_ascii_case(&format!("{}{}", kind.start, self.tag))
                 }
-                TagScope::Clones => text.eq_ignore_ascii_case(&self.ownership_tag()),
+                TagScope::Clones => {
+                    let name = format!("{}{}:{}", kind.start, self.tag, self.clone_prefix);
+                    text.eq_ignore_ascii_case(&name)
+                }
                 TagScope::Droplet
                 | TagScope::Prefix
                 | TagScope::ReleasePrefix
@@ -239,6 +242,11 @@ pub fn is_unknown_tag(tag: &str) -> bool {
 /// never removed.
 pub fn ownership_tag(cluster_tag: &str, clone_prefix: &str) -> String {
     format!("dropscale:clone:{cluster_tag}:{clone_prefix}")
+}
+
+/// The tag of a base droplet whose firewalls are being extended to the clones of this cluster.
+pub fn extending_tag(cluster_tag: &str, clone_prefix: &str) -> String {
+    format!("{EXTENDING}{cluster_tag}:{clone_prefix}")
 }
 
 /// Returns the tag of the cluster to which a droplet with this ownership tag belongs.

@@ -136,6 +136,7 @@ fn examples(prefix: &str) -> Vec<String> {
         REBOOTING_TAG.to_owned(),
         REHEARSAL_TAG.to_owned(),
         power_on_tag(DropletId(7)),
+        super::tag::extending_tag("web", prefix),
         release.tag(prefix),
         deploying_tag(prefix, 7, at),
         renewing_tag(prefix, 7, at),

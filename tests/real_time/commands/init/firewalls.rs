@@ -1,8 +1,17 @@
 //! `init`, `up` and `doctor` with a cloud firewall that only protects the base droplet.
 
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use dropscale::cloud::NewDroplet;
 use dropscale::control::doctor::SCOPES;
+use dropscale::simulator::SimulatedRule::{AdmitBalancer, LetOut, Open};
+use dropscale::simulator::{ApiFault, World};
 
 use super::{Home, PLAIN, account};
+use crate::poll;
+use crate::sample::{pairs, sample};
 use crate::simulated_api::Api;
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
@@ -97,4 +106,91 @@ fn an_existing_cluster_grows_whether_or_not_the_firewall_can_be_extended() {
         assert_eq!(tags_of_firewall(&api) == [OWNERSHIP], is_extended);
         assert_eq!(home.run(&api, &["doctor"]).0, i32::from(!is_extended));
     }
+}
+
+/// Starts `init`, and kills it at the change with this index.
+fn kill_init(api: &Api, home: &Home, index: usize, done: bool) {
+    let is_killed = Arc::new(AtomicBool::new(false));
+    let has_arrived = Arc::clone(&is_killed);
+    let mut changes = 0..;
+    api.world.with(|world| {
+        world.inject(move |call| {
+            if is_killed.load(Ordering::SeqCst) {
+                return ApiFault::ConnectionLost;
+            }
+            // The extension starts by creating a tag.
+            let counts = call.method != "GET" && (changes.start > 0 || call.path == "/v2/tags");
+            if counts && changes.next() == Some(index) {
+                is_killed.store(true, Ordering::SeqCst);
+                return ApiFault::CallerKilled { done };
+            }
+            ApiFault::None
+        });
+    });
+
+    let mut command = home.command(api, &["init", "--yes"]);
+    let mut init = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    poll::until("the request", || has_arrived.load(Ordering::SeqCst));
+    init.kill().unwrap();
+    init.wait().unwrap();
+    api.world.with(World::clear_injection);
+}
+
+#[test]
+fn init_finishes_an_extension_in_which_it_was_killed() {
+    let extended = |api: &Api| -> Vec<bool> {
+        let firewalls = api.world.with(|world| world.firewalls());
+        firewalls.iter().map(|firewall| firewall.tags == [OWNERSHIP]).collect()
+    };
+    // Two tags are created, and the base droplet and two firewalls get one. Then the marker goes.
+    for (index, done) in sample(4, pairs(0..6, [false, true])) {
+        let (api, home) = (account(PLAIN), Home::new());
+        api.world.with(|world| {
+            for (name, port) in [("ssh", 22), ("web", 80)] {
+                world.add_firewall(name, &[]);
+                world.set_firewall_rules(name, &[Open(port)]);
+            }
+        });
+        kill_init(&api, &home, index, done);
+        assert_ne!(extended(&api), [true, false], "{index} {done}");
+        if index == 4 && !done {
+            assert_eq!(extended(&api), [false, true]);
+        }
+
+        let (code, _, err) = home.run(&api, &["init", "--yes"]);
+        assert_eq!((code, extended(&api)), (0, vec![true; 2]), "{index} {done}: {err}");
+        assert_eq!(api.tags("web-1", "dropscale-extending:"), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn only_autoscaling_that_may_write_protects_open_clones_at_once() {
+    let (api, home) = (account(PLAIN), Home::new());
+    assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);
+    api.world.with(|world| {
+        let clone = NewDroplet {
+            name: "web001".to_owned(),
+            region: world.scenario().region.clone(),
+            size: "s-1vcpu-1gb".to_owned(),
+            image: world.images().last().unwrap().id,
+            tags: ["web", "dropscale-serving:web", OWNERSHIP].map(str::to_owned).into(),
+            ..NewDroplet::default()
+        };
+        world.create_droplet(&clone).unwrap();
+        world.add_firewall("wall", &[]);
+        world.set_firewall_rules("wall", &[AdmitBalancer(80), LetOut("all")]);
+    });
+    assert_eq!(home.run(&api, &["pause", "1h"]).0, 0);
+    // The cache would hide the new firewall until the next step of the metrics.
+    let auto = |flags: &[&str]| {
+        let other = Home::new();
+        let config = home.config();
+        other.run(&api, &[&["auto", "--config", config.to_str().unwrap()], flags].concat());
+        tags_of_firewall(&api)
+    };
+
+    for flag in ["--dry-run", "--read-only"] {
+        assert_eq!(auto(&[flag]), Vec::<String>::new(), "{flag}");
+    }
+    assert_eq!(auto(&[]), [OWNERSHIP]);
 }

@@ -528,6 +528,7 @@ impl<'a> ClusterTask<'a> {
     fn start_clean_up(&mut self, mut controller: Box<Controller>, observation: Arc<Observation>) {
         self.jobs.spawn(async move {
             controller.store_limit().await;
+            controller.protect_open_clones(&observation).await;
             controller.clean_up(&observation).await;
             ClusterJob::CleanedUp(controller)
         });
