@@ -1,4 +1,5 @@
-//! Removes the tags that dropscale keeps for a cluster, for `init --undo`. It changes nothing else.
+//! Removes the tags that dropscale keeps for a cluster, for `init --undo`. Clones that have to keep
+//! their ownership tag are protected. Nothing else changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,11 +9,14 @@ use futures::future;
 
 use crate::control::observe::{MetricSelection, Observer};
 use crate::control::scaling::{Lease, Nonces, OperationError, host_name};
-use crate::io::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
+use crate::io::cloud::{
+    ApiRequest, Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary,
+};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
-    Advice, ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role,
-    Tag, TagValue, ToAdvice, advise, elapsed, format_duration, format_time_left,
+    Advice, ClusterSpec, DETACHED_TAG, Database, Droplet, DropletId, Firewall, LoadBalancer,
+    Observation, PROTECT_TAG, Presence, Role, Tag, TagValue, ToAdvice, advise, elapsed,
+    format_duration, format_time_left,
 };
 use crate::model::policy::Refusal;
 use crate::util::advice::dropscale;
@@ -99,6 +103,9 @@ pub struct TagRemoval {
     /// The tags to delete, in the order of their removal.
     pub removed: Vec<String>,
     pub kept: Vec<(String, KeptBecause)>,
+    /// The clones that get the protection tag. Their ownership tag stays, so a later run would
+    /// otherwise delete them.
+    pub protected: Vec<Droplet>,
     hooks: Arc<dyn Hooks>,
 }
 
@@ -151,7 +158,24 @@ impl TagRemoval {
                 None => removed.push(tag.name),
             }
         }
-        Ok(Self { observation, removed, kept, hooks })
+
+        let ownership = spec.ownership_tag();
+        let keeps_ownership = kept.iter().any(|(tag, _)| tag.eq_ignore_ascii_case(&ownership));
+        let protected = if keeps_ownership { unprotected_clones(&observation) } else { Vec::new() };
+        Ok(Self { observation, removed, kept, protected, hooks })
+    }
+
+    /// Returns the requests that change something, apart from those for the lock.
+    pub fn requests(&self) -> Vec<ApiRequest> {
+        let mut requests = Vec::new();
+        for clone in &self.protected {
+            requests.extend(ApiRequest::add_tag(PROTECT_TAG, clone.id));
+            if clone.has_tag(DETACHED_TAG) {
+                requests.push(ApiRequest::untag_droplet(DETACHED_TAG, clone.id));
+            }
+        }
+        requests.extend(self.removed.iter().map(|tag| ApiRequest::delete_tag(tag)));
+        requests
     }
 
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag
@@ -196,18 +220,51 @@ impl TagRemoval {
             return Err(UndoError::Changed);
         }
 
+        for clone in &self.protected {
+            keep_lock(lease).await?;
+            protect(cloud, clone).await.map_err(UndoError::of_change)?;
+        }
         for tag in &self.removed {
-            if let Some(lease) = lease {
-                lease.renew().await;
-                lease.check().await?;
-            }
-            match cloud.delete_tag(tag).await {
-                Ok(()) => {}
-                Err(error) if error.is_unauthorized() => return Err(error.into()),
-                Err(error) => return Err(UndoError::Failed(error.to_string().into())),
-            }
+            keep_lock(lease).await?;
+            cloud.delete_tag(tag).await.map_err(UndoError::of_change)?;
         }
         Ok(())
+    }
+}
+
+async fn keep_lock(lease: Option<&Lease>) -> Result<(), OperationError> {
+    let Some(lease) = lease else { return Ok(()) };
+    lease.renew().await;
+    lease.check().await
+}
+
+/// Returns the clones without a lasting protection. The one that `detach` gives ends with `attach`,
+/// and the one in the configuration ends when the cluster is deleted from it.
+fn unprotected_clones(observation: &Observation) -> Vec<Droplet> {
+    let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
+    clones
+        .map(|member| &member.droplet)
+        .filter(|clone| !clone.has_tag(PROTECT_TAG) || clone.is_protected_by_detach())
+        .cloned()
+        .collect()
+}
+
+async fn protect(cloud: &ConsistentCloud, clone: &Droplet) -> Result<(), CloudError> {
+    cloud.create_tag(PROTECT_TAG).await?;
+    cloud.tag_droplet(PROTECT_TAG, clone.id).await?;
+    if clone.has_tag(DETACHED_TAG) {
+        cloud.untag_droplet(DETACHED_TAG, clone.id).await?;
+    }
+    Ok(())
+}
+
+impl UndoError {
+    fn of_change(error: CloudError) -> Self {
+        if error.is_unauthorized() {
+            Self::Cloud(error)
+        } else {
+            Self::Failed(error.to_string().into())
+        }
     }
 }
 

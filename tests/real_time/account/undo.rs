@@ -1,6 +1,6 @@
 //! `init --undo`.
 
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -9,6 +9,7 @@ use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
+const PROTECT: &str = "dropscale:protect";
 const RELEASE: &str =
     "dropscale-release:web:1:accepted:133164002:s-1vcpu-2gb:133164002:s-1vcpu-2gb";
 const LOG: &str = "dropscale-log:web:1763935200:1:2:cpu-84-60:bastion";
@@ -167,4 +168,51 @@ fn tags_that_something_else_uses_stay() {
         );
         assert!(tags(&api).contains(&tag.to_owned()) && !tags(&api).contains(&RELEASE.to_owned()));
     }
+}
+
+/// Two clones, whose ownership tag a firewall uses.
+fn cluster_behind_firewall() -> Api {
+    let api = cluster(&scenario(2, 0.25));
+    api.world.with(|world| world.add_firewall("wall", &[OWNERSHIP]));
+    api
+}
+
+#[test]
+fn clones_that_keep_their_ownership_tag_are_protected() {
+    let api = cluster_behind_firewall();
+    // The protection that `detach` has given would end with `attach`.
+    api.tag("web002", PROTECT);
+    api.tag("web002", "dropscale-detached");
+
+    let (_, document) = undo(&api, "--keep-clones --dry-run");
+    assert!(document["plan"].to_string().contains(PROTECT) && api.is_unchanged(), "{document}");
+
+    let (code, document) = undo(&api, "--keep-clones --yes");
+    assert_eq!((code, &document["protected"]), (0, &json!([api.id("web001"), api.id("web002")])));
+    assert!(api.tags("base", PROTECT).is_empty());
+    assert!(api.tags("web002", "dropscale-detached").is_empty());
+    assert_eq!(run(&api.url, &["down", "--yes"]).0, 3);
+    assert_eq!(undo(&api, "--keep-clones --yes").1["msg"], "There is no tag to remove");
+}
+
+#[test]
+fn clones_that_lose_their_ownership_tag_get_no_other() {
+    let api = cluster(&scenario(1, 0.25));
+    assert_eq!(undo(&api, "--keep-clones --yes").1["protected"], json!([]));
+    assert_eq!(tags(&api), ["web"]);
+}
+
+#[test]
+fn no_tag_is_removed_until_the_clones_are_protected() {
+    let api = cluster_behind_firewall();
+    api.world.with(|world| {
+        world.inject(|call| {
+            if call.path.contains("protect") {
+                return ApiFault::Error(ApiError::unprocessable("not today"));
+            }
+            ApiFault::None
+        });
+    });
+    let (code, document) = undo(&api, "--keep-clones --yes");
+    assert!(code == 1 && tags(&api).contains(&RELEASE.to_owned()), "{document}");
 }

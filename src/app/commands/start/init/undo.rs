@@ -14,8 +14,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
-use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{ClusterSpec, Image, LoadBalancer, Observation, Version};
+use crate::model::cluster::{ClusterSpec, Image, LoadBalancer, Observation, PROTECT_TAG, Version};
 use crate::util::amount::plural;
 
 impl From<UndoError> for Failure {
@@ -38,16 +37,16 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
         console.print(&text)?;
     }
 
-    let tags = &removal.removed;
-    if !tags.is_empty() {
-        if show_dry_run(tags.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
+    let requests = removal.requests();
+    if !requests.is_empty() {
+        if show_dry_run(requests, session, console)? {
             return Ok(Exit::Done);
         }
-        confirm(args.yes, &format!("Remove {}?", plural(tags.len(), "tag")), console)?;
+        confirm(args.yes, &question(&removal), console)?;
         removal.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
     }
 
-    let message = describe_result(tags.len(), session);
+    let message = describe_result(&removal, session);
     console.show(
         || document(&message, &removal, spec),
         || format!("{}\n", safe(&message, console.style)),
@@ -80,10 +79,28 @@ async fn plan(args: &InitArgs, session: &Session, console: Console) -> Result<Ta
     Ok(removal)
 }
 
+fn question(removal: &TagRemoval) -> String {
+    let clones = plural(removal.protected.len(), "clone");
+    let tags = plural(removal.removed.len(), "tag");
+    if removal.protected.is_empty() {
+        format!("Remove {tags}?")
+    } else if removal.removed.is_empty() {
+        format!("Protect {clones}?")
+    } else {
+        format!("Protect {clones}, and remove {tags}?")
+    }
+}
+
 fn describe_plan(removal: &TagRemoval, spec: &ClusterSpec) -> Vec<String> {
-    let TagRemoval { removed, kept, observation, .. } = removal;
+    let TagRemoval { removed, kept, protected, observation, .. } = removal;
     let mut lines: Vec<String> = removed.iter().map(|tag| format!("Remove {tag}")).collect();
     lines.extend(kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
+    for clone in protected {
+        lines.push(format!(
+            "Add {PROTECT_TAG} to {}: it keeps its ownership tag, and must never be deleted",
+            clone.name
+        ));
+    }
 
     if let Ok(Version { image, size }) = observation.version_in_use(spec) {
         let name = observation.image_name(image);
@@ -93,11 +110,15 @@ fn describe_plan(removal: &TagRemoval, spec: &ClusterSpec) -> Vec<String> {
     lines
 }
 
-fn describe_result(removed_tags: usize, session: &Session) -> String {
-    let mut message = match removed_tags {
+fn describe_result(removal: &TagRemoval, session: &Session) -> String {
+    let mut message = match removal.removed.len() {
         0 => "There is no tag to remove".to_owned(),
         count => format!("Removed {}", plural(count, "tag")),
     };
+    if !removal.protected.is_empty() {
+        let clones = plural(removal.protected.len(), "clone");
+        let _ = write!(message, ". Protected {clones} with the tag {PROTECT_TAG}");
+    }
     if let Some(file) = &session.config.file {
         let name = &session.spec().name;
         let _ = write!(message, ". To finish, delete [clusters.{name}] from {}", file.display());
@@ -121,6 +142,7 @@ fn document(message: &str, removal: &TagRemoval, spec: &ClusterSpec) -> Value {
         "msg": message,
         "removed": removal.removed,
         "kept": kept,
+        "protected": removal.protected.iter().map(|clone| clone.id).collect::<Vec<_>>(),
         "version": removal.observation.version_in_use(spec).ok(),
         "monthly": monthly,
     })
