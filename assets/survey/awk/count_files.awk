@@ -3,6 +3,12 @@
 # Also counts the code that is newer than the time in the variable snapshot.
 
 function near_code(time) { return (time - 1) in code || time in code || (time + 1) in code }
+# PostgreSQL keeps each table in base/DATABASE/NUMBER, in pages of 8 kB. The numbers below 16384 are
+# its own tables, which it also writes if nobody uses it.
+function is_user_table(parent, name, size) {
+    if (parent !~ /\/base\/[0-9]+$/ || name !~ /^[0-9]+(\.[0-9]+)?$/) return 0
+    return name + 0 >= 16384 && size > 0 && size % 8192 == 0
+}
 function report(is_first,    key) {
     for (key in count) {
         if ((apart[key] > 0 || key ~ /^session|[Uu]pload/) != is_first) continue
@@ -52,7 +58,8 @@ $0 == "cut" { is_cut = 1; next }
         while (sub(/\/([0-9-]+|[0-9a-z][0-9a-z]?|[0-9a-f]*[0-9][0-9a-f-]*)$/, "", folder)) {}
         if (folder !~ /.\/./) folder = parent "/"
     }
-    key = (name ~ /^(sess_|sessionid|ci_session)/ ? "session " : "other ") $3 " " folder
+    place = is_user_table(parent, name, $4) ? parent : folder
+    key = (name ~ /^(sess_|sessionid|ci_session)/ ? "session " : "other ") $3 " " place
     if (!(key in count) && ++keys > 50000) { is_cut = 1; next }
     count[key]++
     if ($2 - $1 <= 2 && ((key, $1) in written || ++moments <= 100000)) written[key, $1]++

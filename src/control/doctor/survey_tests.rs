@@ -6,7 +6,9 @@ use std::{env, fs};
 
 use super::survey_script::definitions;
 use crate::model::cluster::{Droplet, HealthCheck};
-use crate::model::survey::{Endpoint, Facts, Forwarding, connection_notes, judge_base};
+use crate::model::survey::{
+    Danger, Endpoint, Facts, Forwarding, connection_notes, judge_base, judge_clone,
+};
 
 fn read(path: &str) -> String {
     fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -68,5 +70,31 @@ mod servers {
             }
         }
         assert!(failures.is_empty(), "{}", failures.join("\n"));
+    }
+
+    #[test]
+    #[ignore = "needs gawk and mawk"]
+    fn only_the_tables_of_a_user_show_that_postgresql_was_written() {
+        let functions = definitions();
+        for (size, path, is_written) in [
+            (8192, "/var/lib/postgresql/17/main/base/16384/16385", true),
+            (8192, "/var/lib/docker/volumes/db/_data/base/5/16385.1", true),
+            (8192, "/var/lib/postgresql/17/main/base/16384/2619", false),
+            (8192, "/var/lib/postgresql/17/main/base/16384/16385_vm", false),
+            (0, "/var/lib/postgresql/17/main/base/16384/16385", false),
+            (8192, "/srv/shop/base/2027/orders.csv", false),
+            (5000, "/srv/shop/base/2027/20270105", false),
+        ] {
+            for awk in ["/usr/bin/gawk", "/usr/bin/mawk"] {
+                let count = r#"awk -v since=1 -v snapshot=- "$COUNT_FILES_AWK""#;
+                let output =
+                    run(&format!("{functions}\necho '9 9 105 {size} {path}' | {count}"), awk);
+                let report =
+                    judge_clone(&Facts::parse(["user 0"].into_iter().chain(output.lines())));
+                let mut dangers = report.findings.iter().map(|finding| finding.danger);
+                let has_found = dangers.any(|danger| danger == Some(Danger::WrittenDatabase));
+                assert_eq!(has_found, is_written, "{awk}: {path}: {output}");
+            }
+        }
     }
 }

@@ -68,9 +68,6 @@ const SOURCE_FOLDERS: &str =
 const UPLOAD_PATHS: [&str; 4] =
     ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
 
-/// The lowest ID of a database that a user has created in Postgres.
-const FIRST_USER_OID: u32 = 16_384;
-
 /// What was found at one path.
 struct Evidence {
     text: String,
@@ -147,10 +144,8 @@ pub fn judge_clone(facts: &Facts, report: &mut SurveyReport) {
 fn has_written_tables(folder: &Folder) -> bool {
     let parts: Vec<&str> = folder.path.split('/').collect();
     match parts[..] {
-        // PostgreSQL rewrites one cache file in the folder of each database that it opens.
-        [.., "base", id] => {
-            id.parse().is_ok_and(|id: u32| id >= FIRST_USER_OID) && folder.files > 1
-        }
+        // The script only keeps the number of a PostgreSQL database for the tables of its users.
+        [.., "base", id] => id.parse::<u32>().is_ok(),
         [.., "lib", "mysql", name] => {
             !name.starts_with('#') && !has_part(name, "mysql sys performance_schema")
         }
