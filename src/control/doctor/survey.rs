@@ -52,6 +52,8 @@ pub(crate) struct Survey {
     pub report: SurveyReport,
     /// `None` if the script has not run.
     pub facts: Option<Facts>,
+    /// Why the script has not run, if that was tried.
+    pub error: Option<SshError>,
 }
 
 impl Survey {
@@ -105,14 +107,14 @@ impl Survey {
     ) -> Self {
         let output = match login.run_script(droplet, arguments).await {
             Ok(output) => output,
-            Err(error) => return Self::failed(login, droplet, &error),
+            Err(error) => return Self::failed(login, droplet, error),
         };
 
         let mut report = judge(&output.facts);
         if let Some(failure) = output.sudo_failure {
             failure.explain(&login.ssh.user, &mut report);
         }
-        Self { droplet: droplet.clone(), report, facts: Some(output.facts) }
+        Self { droplet: droplet.clone(), report, facts: Some(output.facts), error: None }
     }
 
     /// Notes how many database connections this many copies of the droplet would open.
@@ -129,7 +131,7 @@ impl Survey {
     fn skipped(droplet: &Droplet, reason: &str, remedy: impl Into<Advice>) -> Self {
         let mut report = SurveyReport::default();
         report.add_gap(Topic::Droplet, reason, remedy);
-        Self { droplet: droplet.clone(), report, facts: None }
+        Self { droplet: droplet.clone(), report, facts: None, error: None }
     }
 
     /// Returns the findings that show harm in a running cluster, which fail `doctor`.
@@ -169,14 +171,14 @@ impl Survey {
         notes
     }
 
-    fn failed(login: SurveyLogin<'_>, droplet: &Droplet, error: &SshError) -> Self {
+    fn failed(login: SurveyLogin<'_>, droplet: &Droplet, error: SshError) -> Self {
         // A message from the droplet may be a whole sentence.
         let reason =
             format!("the survey could not run: {}", error.to_string().trim_end_matches('.'));
-        let advice = login.user_advice(error);
+        let advice = login.user_advice(&error);
         let remedy =
             advice.as_deref().unwrap_or("Run this again with a login that may run any command");
-        Self::skipped(droplet, &reason, remedy)
+        Self { error: Some(error), ..Self::skipped(droplet, &reason, remedy) }
     }
 }
 

@@ -102,15 +102,15 @@ fn yes_accepts_the_survey_unless_the_api_is_on_loopback() {
 
 #[test]
 #[ignore = "needs Linux and sshd"]
-fn a_login_that_fails_does_not_stop_a_script() {
+fn a_refused_login_stops_a_script() {
     let fleet = unprepared_droplet();
     fleet.refuse_key("web-1");
     let remote = RemoteApi::before(&fleet.api);
     let output = remote.direct(&mut fleet.command(&["init", "--yes"])).output().unwrap();
 
     let err = String::from_utf8(output.stderr).unwrap();
-    let note = "note: web-1 was not checked from the inside: the survey could not run";
-    assert!(output.status.success() && err.contains(note), "{err}");
+    assert!(output.status.code() == Some(3) && err.contains("pass --ssh=false"), "{err}");
+    assert!(fleet.api.is_unchanged());
 }
 
 #[test]

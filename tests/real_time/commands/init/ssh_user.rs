@@ -81,3 +81,18 @@ fn an_odd_name_is_refused_before_any_request() {
     }
     assert!(api.requests().is_empty() && !home.config().exists());
 }
+
+#[test]
+fn a_script_stops_if_the_survey_cannot_log_in() {
+    // These tests have an `ssh` that always fails.
+    let (api, home) = (account(PLAIN), Home::new());
+    let (code, _, err) = home.run(&api, &["init", "--yes", "--ssh", "--dry-run"]);
+    assert!(code == 0 && err.contains("without --dry-run, this would stop"), "{err}");
+
+    let (code, document, _) = home.run(&api, &["init", "--yes", "--ssh"]);
+    let error = document["error"].as_str().unwrap();
+    assert!(code == 3 && error.contains("--ssh-user") && error.contains("--ssh=false"), "{error}");
+    assert!(api.is_unchanged() && !home.config().exists());
+
+    assert_eq!(home.run(&api, &["init", "--yes", "--ssh=false"]).0, 0);
+}

@@ -65,32 +65,17 @@ impl Init<'_> {
         Ok(survey)
     }
 
-    /// Lets a person decide about any finding. A script stops at a danger, because `--yes` does not
-    /// accept a loss of data.
+    /// Lets a person decide about any finding. A script stops at a danger, and if the survey could
+    /// not look for one, because `--yes` does not accept a loss of data.
     fn review_findings(&self, survey: &Survey) -> Result<(), Failure> {
-        let findings = &survey.report.findings;
-        if findings.is_empty() {
-            return Ok(());
-        }
         if self.choices.can_ask(self.console) {
-            return if self.global.dry_run {
-                Ok(())
-            } else {
-                self.console.confirm("Continue anyway?")
-            };
+            if survey.report.findings.is_empty() || self.global.dry_run {
+                return Ok(());
+            }
+            return self.console.confirm("Continue anyway?");
         }
 
-        let dangers = findings.iter().filter(|finding| finding.danger.is_some());
-        let evidence: Vec<&str> = dangers.map(|finding| finding.evidence.as_str()).collect();
-        if evidence.is_empty() {
-            return Ok(());
-        }
-        let refusal = format!(
-            "{} is not ready to be cloned: {}. Fix that as {REMEDIES_PAGE} explains. If the survey \
-             is wrong, pass --ssh=false to skip it",
-            survey.droplet.name,
-            evidence.join("; ")
-        );
+        let Some(refusal) = reason_to_stop(survey) else { return Ok(()) };
         if self.global.dry_run {
             self.warn(&format!("without --dry-run, this would stop, because {refusal}"));
             return Ok(());
@@ -163,6 +148,29 @@ impl Init<'_> {
             "{verdict} This run has created nothing yet.\nHow to fix each point: {REMEDIES_PAGE}\n"
         ))
     }
+}
+
+fn reason_to_stop(survey: &Survey) -> Option<String> {
+    let name = &survey.droplet.name;
+    if let Some(error) = &survey.error {
+        return Some(format!(
+            "{name} may have a database or uploads that clones would lose, and the survey could \
+             not run: {}. To log in as another user, pass --ssh-user NAME. To skip the survey, \
+             pass --ssh=false",
+            error.to_string().trim_end_matches('.')
+        ));
+    }
+
+    let dangers = survey.report.findings.iter().filter(|finding| finding.danger.is_some());
+    let evidence: Vec<&str> = dangers.map(|finding| finding.evidence.as_str()).collect();
+    if evidence.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{name} is not ready to be cloned: {}. Fix that as {REMEDIES_PAGE} explains. If the survey \
+         is wrong, pass --ssh=false to skip it",
+        evidence.join("; ")
+    ))
 }
 
 fn balancer<'a>(proposal: &'a Proposal, https: &Https) -> Balancer<'a> {
