@@ -231,3 +231,34 @@ fn a_droplet_with_a_volume_or_from_a_public_image_is_only_adopted_by_name() {
         assert_eq!(account.managed(), ["web001", "web002"]);
     }
 }
+
+#[test]
+fn if_volumes_cannot_be_seen_only_droplets_of_the_snapshot_are_adopted_without_their_names() {
+    for status in [403, 422] {
+        let account = Account::new();
+        let server = rewritten(&account.api, move |path, body| {
+            if path.starts_with("volumes") {
+                *body = json!(status);
+                return;
+            }
+            for droplet in items(body, "droplets") {
+                if droplet["name"] == "web002" {
+                    droplet["image"] = json!({ "id": 8, "name": "by-hand", "public": false });
+                }
+            }
+        });
+
+        let home = tempfile::tempdir().unwrap();
+        let mut command = launcher::dropscale(home.path());
+        command.envs(account.variables()).args(["adopt", "--yes", "--api-url", &server.address]);
+        let err = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        assert!(
+            err.contains("web002 is left out") && err.contains("`dropscale adopt web002"),
+            "{err}"
+        );
+        assert_eq!(account.managed(), ["web001"]);
+
+        assert!(command.arg("web002").output().unwrap().status.success());
+        assert_eq!(account.managed(), ["web001", "web002"]);
+    }
+}

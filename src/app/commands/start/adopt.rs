@@ -18,9 +18,10 @@ use crate::app::program::session::Session;
 use crate::control::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Observation, Role, clone_number, elapsed, format_duration,
+    ClusterSpec, Droplet, Observation, Role, advise, clone_number, elapsed, format_duration,
 };
 use crate::model::policy::Refusal;
+use crate::util::advice;
 use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -36,6 +37,33 @@ pub struct AdoptArgs {
 struct Adoption<'a> {
     droplet: &'a Droplet,
     result: Result<(), Failure>,
+}
+
+/// Why a droplet that looks like a clone is only adopted by name. A person may have set it up, and
+/// it may hold the only copy of something.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+enum Doubt {
+    #[error("it has a volume")]
+    Volume,
+    #[error("it comes from a public image")]
+    PublicImage,
+    #[error(
+        "it does not come from the cluster's snapshot, and may have a volume, which only a token \
+         with the scope block_storage:read can see"
+    )]
+    UnknownVolumes,
+}
+
+impl Doubt {
+    fn about(droplet: &Droplet, observation: &Observation, sees_volumes: bool) -> Option<Self> {
+        if droplet.looks_hand_built() {
+            return Some(if droplet.has_volumes { Self::Volume } else { Self::PublicImage });
+        }
+        if !sees_volumes && !is_from_snapshot(droplet, observation) {
+            return Some(Self::UnknownVolumes);
+        }
+        None
+    }
 }
 
 impl From<AdoptError> for Failure {
@@ -55,10 +83,11 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
     let observation = observer.read().await?;
     check_idle(&observation, spec)?;
 
-    let droplets = select(&observation, spec, &args.names)?;
-    if args.names.is_empty() {
-        explain_selection(&droplets, &observation, session, console).await;
-    }
+    let droplets = if args.names.is_empty() {
+        select_unnamed(&observation, session, console).await
+    } else {
+        select_named(&observation, spec, &args.names)?
+    };
     if droplets.is_empty() {
         let text =
             "Nothing to adopt. To adopt a droplet that does not look like a clone, pass its name.";
@@ -91,36 +120,40 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
     report(&adoptions, console)
 }
 
-/// Names the droplets that were left out although they look like clones, and warns if volumes
-/// could not be seen.
-async fn explain_selection(
-    selected: &[&Droplet],
-    observation: &Observation,
+/// Returns the droplets that look like clones, and warns of those among them that are left out.
+async fn select_unnamed<'a>(
+    observation: &'a Observation,
     session: &Session,
     console: Console,
-) {
-    let all = || observation.members.iter().map(|member| &member.droplet);
-    for droplet in all() {
-        if droplet.looks_hand_built() && looks_like_clone(droplet, observation, session.spec()) {
-            let reason =
-                if droplet.has_volumes { "has a volume" } else { "comes from a public image" };
-            let argument = droplet.argument_among(all());
-            let command =
-                session.command_flags.command(&format!("adopt {}", shell_words::quote(&argument)));
-            let text = format!(
-                "{} is left out, because it {reason}. If dropscale may delete it, run `{command}`",
-                droplet.name
-            );
-            console.warn(&safe(&text, console.style));
-        }
+) -> Vec<&'a Droplet> {
+    let candidates = find_candidates(observation, session.spec());
+    if candidates.is_empty() {
+        return candidates;
+    }
+    let sees_volumes = session.client.check_volume_scope().await.is_ok();
+
+    let mut selected = Vec::new();
+    for droplet in candidates {
+        let Some(doubt) = Doubt::about(droplet, observation, sees_volumes) else {
+            selected.push(droplet);
+            continue;
+        };
+        let argument = droplet.argument_among(observation.members.iter().map(|it| &it.droplet));
+        let text = advise!(
+            "{} is left out, because {doubt}. If dropscale may delete it, run {}",
+            droplet.name,
+            advice::command(["adopt", &argument])
+        );
+        console.warn(&safe(&session.command_flags.complete(text), console.style));
     }
 
-    if !selected.is_empty() && session.client.check_volume_scope().await.is_err() {
+    if !selected.is_empty() && !sees_volumes {
         console.warn(
             "cannot see volumes, which needs the scope block_storage:read. Check that these \
              droplets have none",
         );
     }
+    selected
 }
 
 fn show_dry_run(
@@ -175,19 +208,12 @@ fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refus
     Ok(())
 }
 
-/// Returns the droplets with these names or ids. Without any, returns those that look like clones
-/// and show no sign that a person has built them.
-fn select<'a>(
+/// Returns the droplets with these names or IDs.
+fn select_named<'a>(
     observation: &'a Observation,
     spec: &ClusterSpec,
     names: &[String],
 ) -> Result<Vec<&'a Droplet>, Failure> {
-    let all = observation.members.iter().map(|member| &member.droplet);
-    if names.is_empty() {
-        let candidates = all.filter(|droplet| looks_like_clone(droplet, observation, spec));
-        return Ok(candidates.filter(|droplet| !droplet.looks_hand_built()).collect());
-    }
-
     let mut selected = BTreeSet::new();
     for name in names {
         let droplet = &find_member(observation, name, Role::Guest)?.droplet;
@@ -197,6 +223,7 @@ fn select<'a>(
         }
         selected.insert(droplet.id);
     }
+    let all = observation.members.iter().map(|member| &member.droplet);
     Ok(all.filter(|droplet| selected.contains(&droplet.id)).collect())
 }
 
@@ -210,15 +237,24 @@ fn surplus(adopted: &[&Droplet], observation: &Observation, max: usize) -> usize
     managed.count().saturating_sub(max)
 }
 
+/// Returns the unmanaged droplets that have the image or the name of a clone.
+fn find_candidates<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Droplet> {
+    let all = observation.members.iter().map(|member| &member.droplet);
+    all.filter(|droplet| looks_like_clone(droplet, observation, spec)).collect()
+}
+
 fn looks_like_clone(droplet: &Droplet, observation: &Observation, spec: &ClusterSpec) -> bool {
-    let is_from_snapshot = match (&droplet.image, &observation.snapshot) {
-        (Some(image), Some(snapshot)) => image.id == snapshot.id,
-        _ => false,
-    };
     let is_named_like_one = clone_number(&spec.clone_prefix, &droplet.name).is_some();
-    (is_from_snapshot || is_named_like_one)
+    (is_from_snapshot(droplet, observation) || is_named_like_one)
         && !droplet.is_protected(spec)
         && check_adoptable(droplet, observation.base, spec).is_ok()
+}
+
+fn is_from_snapshot(droplet: &Droplet, observation: &Observation) -> bool {
+    match (&droplet.image, &observation.snapshot) {
+        (Some(image), Some(snapshot)) => image.id == snapshot.id,
+        _ => false,
+    }
 }
 
 fn requests(droplets: &[&Droplet], spec: &ClusterSpec) -> Vec<ApiRequest> {
@@ -336,14 +372,16 @@ mod tests {
     fn selected(names: &[&str]) -> Result<Vec<u64>, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let observation = observation();
-        let droplets = select(&observation, &spec(), &names)
+        let droplets = select_named(&observation, &spec(), &names)
             .map_err(|failure| failure.message.unwrap().plain())?;
         Ok(droplets.iter().map(|droplet| droplet.id.0).collect())
     }
 
     #[test]
     fn without_names_the_droplets_that_look_like_clones_are_selected() {
-        assert_eq!(selected(&[]), Ok(vec![2, 3]));
+        let observation = observation();
+        let candidates = find_candidates(&observation, &spec());
+        assert_eq!(candidates.iter().map(|droplet| droplet.id.0).collect::<Vec<_>>(), [2, 3]);
     }
 
     #[test]
