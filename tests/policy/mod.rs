@@ -279,6 +279,20 @@ fn scaling_down_does_not_choose_a_clone_that_is_rebooting() {
 }
 
 #[test]
+fn a_clone_with_a_volume_goes_last_unless_it_is_less_healthy() {
+    let mut seen = loads(&[0.1; 3]);
+    let next = |seen: &Observation| seen.next_to_remove(&spec(), false).unwrap().droplet.id;
+    assert_eq!(next(&seen), DropletId(2));
+
+    seen.members[2].droplet.has_volumes = true;
+    assert_eq!(next(&seen), DropletId(1));
+
+    seen.members[2].health = Health::Unhealthy;
+    seen.members[2].failing_since = Some(at(-600));
+    assert_eq!(next(&seen), DropletId(2));
+}
+
+#[test]
 fn a_reached_droplet_limit_refuses_the_plan() {
     let mut seen = loads(&[0.5, 0.5]);
     seen.droplet_limit = Some(2);

@@ -2,6 +2,7 @@
 
 mod adopt;
 mod advice;
+mod attachments;
 mod auto;
 mod bad_days;
 mod busy;

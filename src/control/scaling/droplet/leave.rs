@@ -5,7 +5,6 @@
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::deletion::CutShort;
 use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
@@ -117,7 +116,8 @@ pub struct Removal<'a> {
     form: Form,
     /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
-    cut_short: Option<CutShort>,
+    /// What the result says besides the removal.
+    remarks: Vec<String>,
 }
 
 impl<'a> Removal<'a> {
@@ -128,7 +128,7 @@ impl<'a> Removal<'a> {
             options,
             form: Form::of(&work.run.spec),
             must_reattach_on_cancel: false,
-            cut_short: None,
+            remarks: Vec::new(),
         }
     }
 
@@ -167,7 +167,11 @@ impl<'a> Removal<'a> {
             Ok(()) => {
                 work.enter(Phase::Cleanup);
                 work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
-                Ok(Done::new(&clone.name, REMOVED).and(self.cut_short.map(|why| why.to_string())))
+                let mut done = Done::new(&clone.name, REMOVED);
+                for remark in self.remarks {
+                    done = done.and(Some(remark));
+                }
+                Ok(done)
             }
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                 self.keep_clone(refusal.into()).await
@@ -305,10 +309,16 @@ impl<'a> Removal<'a> {
         if !work.run.steering.reversible.commit(clone.id) {
             return Err(self.taken_back());
         }
-        if droplet.status != DropletStatus::Off {
-            self.cut_short = deletion::shut_down(self).await?;
+        if droplet.status != DropletStatus::Off
+            && let Some(cut_short) = deletion::shut_down(self).await?
+        {
+            self.remarks.push(cut_short.to_string());
         }
         deletion::delete(work, clone, place.balancer.as_ref()).await?;
+        if let Some(attachments) = droplet.attachments() {
+            let names = attachments.names();
+            self.remarks.push(format!("it has left {names} without a droplet, and still billed"));
+        }
         if let Some(operation) = droplet.finishing() {
             work.run.attempt(work.run.cloud.delete_tag(&operation.finishing())).await;
         }

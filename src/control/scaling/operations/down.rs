@@ -134,6 +134,15 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
         let text = "running jobs will be interrupted, because `clone.drain` is not set";
         warnings.push(Warning::new(WarningKind::NoDrain, text));
     }
+    for Member { droplet, .. } in clones {
+        if let Some(attachments) = droplet.attachments() {
+            warnings.push(format!(
+                "{} has {}, which will be left without a droplet, and billed",
+                droplet.name,
+                attachments.names()
+            ));
+        }
+    }
 
     let removes_all_current_clones = observation
         .serving()

@@ -144,6 +144,24 @@ pub struct Droplet {
     pub is_from_marketplace: bool,
 }
 
+/// What a person has attached to a droplet. It outlasts the droplet, but no clone takes it over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Attachments {
+    ReservedIp,
+    Volume,
+    Both,
+}
+
+impl Attachments {
+    pub(crate) fn names(self) -> &'static str {
+        match self {
+            Self::ReservedIp => "a reserved IP",
+            Self::Volume => "a volume",
+            Self::Both => "a reserved IP and a volume",
+        }
+    }
+}
+
 /// The role of a droplet in its cluster. A clone is recognised by its ownership tag, never by its
 /// name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -224,6 +242,19 @@ impl Droplet {
     /// probably set it up, and it may hold the only copy of something.
     pub(crate) fn looks_hand_built(&self) -> bool {
         self.has_volumes || self.image.as_ref().is_some_and(|image| image.is_public)
+    }
+
+    /// Returns what a person has attached to it, if anything. A droplet has one public IPv4 address
+    /// of its own, and the API lists a reserved IP as a second one.
+    pub(crate) fn attachments(&self) -> Option<Attachments> {
+        let public = self.addresses.iter().filter(|it| it.public && it.ip.contains('.'));
+        let has_reserved_ip = public.count() > 1;
+        match (has_reserved_ip, self.has_volumes) {
+            (true, true) => Some(Attachments::Both),
+            (true, false) => Some(Attachments::ReservedIp),
+            (false, true) => Some(Attachments::Volume),
+            (false, false) => None,
+        }
     }
 
     /// Returns true if it can be reached over IPv6.
