@@ -36,11 +36,7 @@ impl Consent {
 
     /// Like [`Self::confirm_jobs`], if a plan removes a queue worker that cannot be drained.
     pub fn confirm_jobs_of(self, plan: &Plan, console: Console) -> Result<(), Failure> {
-        if warns_of(plan, WarningKind::NoDrain) {
-            self.confirm_jobs("remove", console)
-        } else {
-            Ok(())
-        }
+        if plan.interrupts_jobs() { self.confirm_jobs("remove", console) } else { Ok(()) }
     }
 
     /// Refuses to let `--yes` choose the last clone that runs the version in use.

@@ -382,3 +382,36 @@ fn a_load_that_does_not_change_has_no_arrow() {
     screen.expect("stays at about");
     screen.expect_absent("→ about");
 }
+
+/// A base droplet and three queue workers without `clone.drain`.
+fn queue_workers() -> Screen {
+    let mut screen = Screen::new(cluster(4));
+    screen.update(|state| Arc::make_mut(&mut state.clusters[0].spec).load_balancer.clear());
+    screen.update_observation(|seen| seen.load_balancer = None);
+    screen
+}
+
+#[test]
+fn removing_a_queue_worker_with_its_jobs_takes_a_second_question() {
+    let mut screen = queue_workers();
+    assert_eq!(screen.keys("dy"), []);
+    screen.expect("Interrupt its jobs?");
+    screen.expect("This deletes web003");
+    assert_eq!(screen.press(KeyCode::Enter), []);
+    screen.expect("Cancelled");
+
+    let mut screen = queue_workers();
+    assert_eq!(screen.keys("ddyy"), []);
+    screen.expect("Interrupt their jobs?");
+    screen.press(KeyCode::Tab);
+    assert_eq!(screen.press(KeyCode::Enter), [down_to(2, &[clone(3), clone(2)])]);
+}
+
+#[test]
+fn a_change_of_queue_workers_that_interrupts_no_job_takes_one_question() {
+    assert_eq!(queue_workers().keys("uy"), [up_to(5)]);
+
+    let mut screen = queue_workers();
+    screen.update_observation(|seen| seen.members[3].droplet.status = DropletStatus::Off);
+    assert_eq!(screen.keys("dy"), [down_to(3, &[clone(3)])]);
+}

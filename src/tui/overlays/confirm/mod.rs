@@ -13,7 +13,7 @@ use ratatui::text::Line;
 
 use text::{
     advise_protection, end_protection, explain_operation, explain_put_back, explain_replacement,
-    explain_waiting, interrupt_jobs, quit,
+    explain_waiting, interrupt_jobs, quit, remove_workers,
 };
 pub(super) use text::{opposite_advice, warnings};
 
@@ -23,7 +23,7 @@ use super::dialog::{
     warning,
 };
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{Change, Kind, PlannedDroplets};
+use crate::control::scaling::{Change, Kind, PlannedDroplets, Resize};
 use crate::control::worker::{Command, WaitingChange};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, ToAdvice};
@@ -65,6 +65,8 @@ pub enum Question {
     Operate(Change),
     /// Run it although it interrupts jobs? This follows the first question.
     InterruptJobs(Change),
+    /// Remove queue workers with their jobs? This follows the dialog for the number of droplets.
+    RemoveWorkers(Resize),
     /// Replace this clone?
     Replace(DropletId),
     /// Replace this clone, although `detach` has protected it? This follows [`Self::Replace`].
@@ -80,7 +82,7 @@ pub enum Question {
 impl Question {
     /// Returns true for a follow-up question, which opens as soon as the first one is confirmed.
     fn is_second(&self) -> bool {
-        matches!(self, Self::InterruptJobs(_) | Self::EndProtection(_))
+        matches!(self, Self::InterruptJobs(_) | Self::RemoveWorkers(_) | Self::EndProtection(_))
     }
 
     /// Returns true if a waiting change blocks this question. A rollback replaces that change.
@@ -91,7 +93,7 @@ impl Question {
                 !change.kind().needs_no_lock() && !is_rollback
             }
             Self::Replace(_) | Self::EndProtection(_) | Self::Withdraw => true,
-            Self::PutBack(_) | Self::Quit => false,
+            Self::RemoveWorkers(_) | Self::PutBack(_) | Self::Quit => false,
         }
     }
 }
@@ -249,6 +251,7 @@ impl Confirm {
             }
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
+            Question::RemoveWorkers(resize) => remove_workers(context, resize),
             Question::Replace(id) => explain_replacement(context, *id),
             Question::EndProtection(id) => end_protection(context, *id),
             Question::PutBack(ids) => explain_put_back(context, ids),

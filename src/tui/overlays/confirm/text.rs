@@ -3,7 +3,9 @@
 use super::{ConfirmedEffect, Dialog, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::next::Situation;
-use crate::control::scaling::{Change, ConfirmedRelease, Kind, Operation, Plan, Verb};
+use crate::control::scaling::{
+    Change, ConfirmedRelease, Kind, Operation, Plan, Resize, Selection, Verb,
+};
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
@@ -280,6 +282,31 @@ pub(super) fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 
     let effect = ConfirmedEffect { next: None, ..dialog.effect };
     Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
+}
+
+pub(super) fn remove_workers(context: &Context, resize: &Resize) -> Dialog {
+    let mut names = Vec::new();
+    if let Change::Down(Selection::Droplets(ids)) = &resize.change {
+        let workers = ids.iter().filter_map(|id| context.current_droplet(*id));
+        names.extend(workers.map(|worker| worker.name.as_str()));
+    }
+    if names.is_empty() {
+        return Dialog::explaining("Scale down", "The queue workers are gone already.".to_owned());
+    }
+
+    let title = if names.len() == 1 { "Interrupt its jobs?" } else { "Interrupt their jobs?" };
+    let remove =
+        Command::Resize { cluster: context.settings.cluster, resize: Some(resize.clone()) };
+    Dialog {
+        title: title.to_owned(),
+        text: format!(
+            "This deletes {} without waiting for running jobs, because `clone.drain` is not set.",
+            names.join(", ")
+        ),
+        button: Some("interrupt jobs"),
+        effect: ConfirmedEffect { tasks: vec![Task::Send(remove)], ..ConfirmedEffect::default() },
+        ..Dialog::default()
+    }
 }
 
 /// Says what quitting does to the work on one cluster.

@@ -20,14 +20,14 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Block;
 use text::Text;
 
-use super::confirm::{NotConfirmed, TIME_TO_READ};
+use super::confirm::{Confirm, NotConfirmed, Question, TIME_TO_READ};
 use super::dialog::{
     WIDTH, WIDTH_WITH_REQUESTS, count_rows, draw_buttons, draw_frame, size_for, usual_buttons,
     warning,
 };
 use super::{LimitsDialog, confirm_replacement};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{Change, Resize, Selection};
+use crate::control::scaling::{Change, Plan, Resize, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::DropletId;
 use crate::model::policy::Refusal;
@@ -226,6 +226,11 @@ impl ResizeDialog {
         if drawn.hides_names {
             self.scroll = self.scroll.saturating_add(drawn.text_height);
             return vec![Effect::info("It also deletes these")];
+        }
+        if proposal.plan().is_some_and(Plan::interrupts_jobs)
+            && let Some(resize) = proposal.resize()
+        {
+            return vec![Effect::overlay(Confirm::new(Question::RemoveWorkers(resize)))];
         }
         send(proposal.resize(), context)
     }
