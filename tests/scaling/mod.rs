@@ -35,5 +35,6 @@ mod responses;
 mod seed;
 mod set_aside;
 mod several;
+mod shutdown;
 mod spanning_sample;
 mod unchecked;

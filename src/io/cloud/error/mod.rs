@@ -93,6 +93,11 @@ impl CloudError {
         }
     }
 
+    /// Returns true if a droplet has refused the request because another action is running on it.
+    pub(crate) fn is_pending_event(&self) -> bool {
+        self.kind == CloudErrorKind::Temporary && matches!(self.status, Some(409 | 422))
+    }
+
     /// Returns true if the same request may succeed later.
     pub fn is_transient(&self) -> bool {
         matches!(
