@@ -180,6 +180,7 @@ impl Shown {
             let text = match (&phase.note, &clone.name) {
                 (Some(note), Some(name)) => format!("{name}: {note}"),
                 (Some(note), None) => capitalize(note),
+                (None, _) if state.names().is_empty() => capitalize(state.describe(phase.phase)),
                 (None, _) => {
                     let names = short_list(&state.names(), |name| *name);
                     format!("{names}: {}", state.describe(phase.phase))
