@@ -241,8 +241,6 @@ const PLAIN_COMMANDS: &[(&str, usize)] = &[
     ("config/global.rs", 2),
     ("config/new_cluster.rs", 1),
     ("config/release.rs", 1),
-    ("control/doctor/token.rs", 1),
-    ("model/findings/text.rs", 3),
     ("tui/overlays/auto.rs", 1),
     ("tui/overlays/confirm/text.rs", 1),
     ("tui/overlays/setting.rs", 1),

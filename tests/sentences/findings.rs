@@ -111,7 +111,7 @@ fn describe(findings: &[Finding]) -> Example {
     let group = &group_findings(findings)[0];
     example(
         &findings[0].kind,
-        format!("{:?}: {}. {}", group.level(), group.text().plain(), group.consequence())
+        format!("{:?}: {}. {}", group.level(), group.text().plain(), group.consequence().plain())
             .trim_end()
             .to_owned(),
     )

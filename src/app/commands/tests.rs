@@ -201,7 +201,8 @@ fn metrics_are_invalid_during_the_cooldown() {
 fn info_starts_with_the_keys_of_scale_go() {
     let scene = Scene::new(0.5, 1200.0, 0.25);
     let droplets = [json!({ "id": 1, "name": "base" }), json!({ "id": 2, "name": "web001" })];
-    let document = documents::info(&scene.config, "file t", &scene.observation, &droplets);
+    let document =
+        documents::info(&scene.config, "file t", &scene.observation, &droplets, &scene.flags);
     assert_eq!(keys(&document)[..2], ["config", "info"]);
     let expected = [
         "tag",
@@ -242,13 +243,19 @@ fn info_lists_what_is_missing() {
     let name = "snap".to_owned();
     let closest = None;
     scene.observation.problems.push(Problem::NoSnapshot { name, closest });
-    let document = documents::info(&scene.config, "file t", &scene.observation, &[]);
+    let document = documents::info(&scene.config, "file t", &scene.observation, &[], &scene.flags);
     assert_eq!(document["info"]["baseDroplet"], Value::Null);
     assert_eq!(
         (&document["info"]["snapshotImageID"], &document["info"]["loadBalancerID"]),
         (&json!(-1), &json!(""))
     );
-    let text = squeeze(&text::info(&scene.config, "file t", &scene.observation, Style::default()));
+    let text = squeeze(&text::info(
+        &scene.config,
+        "file t",
+        &scene.observation,
+        &scene.flags,
+        Style::default(),
+    ));
     assert!(
         text.contains("base droplet not found") && text.contains("warning: there is no snapshot"),
         "{text}"
@@ -260,7 +267,7 @@ fn info_lists_what_is_missing() {
 fn a_threshold_that_is_off_is_minus_one() {
     let mut scene = Scene::new(0.5, 1200.0, 0.25);
     scene.config = parse_str(&(CONFIG.to_owned() + "scale_up.load = 1\n"), "config.toml").unwrap();
-    let document = documents::info(&scene.config, "", &scene.observation, &[]);
+    let document = documents::info(&scene.config, "", &scene.observation, &[], &scene.flags);
     let up = &document["config"]["scaleUpWhen"];
     assert_eq!(
         (&up["load"], &up["freeMemory"], &up["valid"]),

@@ -3,11 +3,12 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
+use super::cluster_flags::ClusterFlags;
 use super::json;
 use crate::control::next::plan_dry_run;
 use crate::control::scaling::{OperationState, Outcome, Plan};
 use crate::control::worker::Evaluation;
-use crate::model::cluster::{ClusterSpec, ToAdvice};
+use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Refusal, ScalingAction};
 
 pub enum AutoResult {
@@ -45,16 +46,18 @@ impl AutoResult {
     }
 
     /// Returns the document of `auto`. It starts with that of `status`, which recommended `action`.
-    pub fn document(&self, status: &Value, action: ScalingAction) -> Value {
+    pub fn document(&self, status: &Value, action: ScalingAction, flags: &ClusterFlags) -> Value {
         let (direction, result) = match self {
             Self::NoChange => return json::auto(status, ScalingAction::NoChange, Value::Null),
             Self::Planned(plan) => {
-                let mut planned = json::planned(plan);
-                planned["plan"]["text"] = plan.text.to_advice().plain().into();
+                let mut planned = flags.document(|| json::planned(plan));
+                planned["plan"]["text"] = flags.complete(&plan.text).into();
                 (plan.change.kind().direction(), planned)
             }
-            Self::Refused(refusal) => (action, json::refused(&refusal.to_advice().plain())),
-            Self::Operation(operation) => (operation.kind.direction(), json::operation(operation)),
+            Self::Refused(refusal) => (action, json::refused(&flags.complete(refusal))),
+            Self::Operation(operation) => {
+                (operation.kind.direction(), json::operation(operation, flags))
+            }
         };
         if direction != ScalingAction::NoChange {
             return json::auto(status, direction, result);

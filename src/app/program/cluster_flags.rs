@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use serde_json::Value;
+
 use crate::app::program::options::Global;
 use crate::config::{Config, Environment, VariableSettings};
+use crate::control::recording::restore_advice;
 use crate::model::cluster::Advice;
 use crate::util::advice::{CommandFlags, dropscale};
 
@@ -19,12 +22,15 @@ impl ClusterFlags {
     /// The flags that this command was called with, and the name of the cluster if there are
     /// several.
     pub fn new(global: &Global, config: &Config) -> Self {
-        let has_several = config.clusters.len() > 1;
-        let name = has_several.then(|| config.cluster().spec.name.clone());
         Self {
             variables: VariableSettings::of(config.cluster()),
-            ..Self::with_cluster(global, name)
+            ..Self::with_cluster(global, needed_name(config))
         }
+    }
+
+    /// The flags for an output that is read on another machine, where no path of this one applies.
+    pub(crate) fn for_other_machine(config: &Config) -> Self {
+        Self::with_cluster(&Global::default(), needed_name(config))
     }
 
     /// The flags that this command was called with.
@@ -65,6 +71,21 @@ impl ClusterFlags {
     pub fn complete(&self, advice: impl Into<Advice>) -> String {
         self.add_to(advice).plain()
     }
+
+    /// Like [`Self::complete`], for a sentence of which only the text was kept.
+    pub(crate) fn complete_stored(&self, text: &str) -> String {
+        self.complete(restore_advice(text))
+    }
+
+    /// Returns the document that `write` makes, with these flags in each advice that it serializes.
+    pub(crate) fn document(&self, write: impl FnOnce() -> Value) -> Value {
+        Advice::serialize_with(&self.flags, write)
+    }
+}
+
+/// Returns the name of the selected cluster, if there are several.
+fn needed_name(config: &Config) -> Option<String> {
+    if config.clusters.len() > 1 { Some(config.cluster().spec.name.clone()) } else { None }
 }
 
 /// The flags for the commands that a log suggests, which a person runs later in a shell.

@@ -101,6 +101,10 @@ impl StatusValues<'_> {
 }
 
 pub fn status(values: StatusValues<'_>) -> Value {
+    values.command_flags.document(|| status_fields(values))
+}
+
+fn status_fields(values: StatusValues<'_>) -> Value {
     let StatusValues { evaluation, spec, policy, usage, command_flags, .. } = values;
     let Evaluation { observation, decision, .. } = evaluation;
     let cooldown = observation.cooldown(policy.scaling_interval);
@@ -204,6 +208,7 @@ pub fn info(
     token_origin: &str,
     observation: &Observation,
     droplets: &[Value],
+    flags: &ClusterFlags,
 ) -> Value {
     let cluster = config.cluster();
     let spec = &cluster.spec;
@@ -240,7 +245,7 @@ pub fn info(
             "loadBalancerID": balancer_id,
             "cost": observation.cost(),
             "dropletLimit": observation.droplet_limit,
-            "problems": observation.problems,
+            "problems": flags.document(|| json!(observation.problems)),
         },
         "nextLimits": next_limits(policy, observation),
         "cluster": spec.name,
@@ -253,25 +258,31 @@ pub fn info(
 }
 
 /// The document of an operation that has ended.
-pub fn operation(state: &OperationState) -> Value {
+pub fn operation(state: &OperationState, flags: &ClusterFlags) -> Value {
     let outcome = state.outcome.as_ref();
     json!({
         "success": outcome.is_some_and(Outcome::is_done) && !state.has_unconfirmed(),
-        "msg": outcome.map_or_else(|| "it did not end".into(), Outcome::text),
-        "operation": progress(state),
+        "msg": flags.complete(outcome.map_or_else(|| "it did not end".into(), Outcome::text)),
+        "operation": progress(state, flags),
     })
 }
 
 /// The progress of an operation. Its first clone is also described by the fields that were there
 /// before an operation could work on several.
-pub fn progress(state: &OperationState) -> Value {
-    let mut document = json!(state);
+pub fn progress(state: &OperationState, flags: &ClusterFlags) -> Value {
+    let mut document = flags.document(|| json!(state));
+    document["reason"] = flags.complete_stored(&state.reason).into();
     if let Some(clone) = state.clones.first() {
         document["droplet"] = json!(clone.droplet);
         document["droplet_name"] = json!(clone.name);
         document["phases"] = json!(clone.phases);
     }
     document
+}
+
+/// The progress of each of these operations.
+pub fn operations(states: &[OperationState], flags: &ClusterFlags) -> Value {
+    states.iter().map(|state| progress(state, flags)).collect()
 }
 
 /// The document of a dry run. The first clone is also described by the fields that were there

@@ -79,7 +79,7 @@ pub fn status(config: &Config, state: &AppState, certificates: &[Notice]) -> Res
         spec: &cluster.spec,
         policy: &config.cluster().policy,
         usage: state.usage,
-        command_flags: &ClusterFlags::default(),
+        command_flags: &ClusterFlags::for_other_machine(config),
         certificates,
         scales_here: cluster.auto,
     }))
@@ -139,7 +139,8 @@ impl Round {
             }
         }
         let action = evaluation(&self.state.clusters[0])?.decision.action;
-        Ok(self.result.document(&status(config, &self.state, certificates)?, action))
+        let status = status(config, &self.state, certificates)?;
+        Ok(self.result.document(&status, action, &ClusterFlags::for_other_machine(config)))
     }
 }
 

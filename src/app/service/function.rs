@@ -12,12 +12,13 @@ use tokio::time::Instant;
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
 use super::redact;
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::json::{info, operation, refused};
 use crate::control::scaling::{Change, Kind, Operation, OperationState};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
 use crate::io::cloud::Cloud;
 use crate::io::cloud::digitalocean::Client;
-use crate::model::cluster::{Arrival, ToAdvice};
+use crate::model::cluster::{Advice, Arrival, ToAdvice};
 use crate::model::policy::Refusal;
 
 /// How long the API's own description of the droplets is kept, so that no client can use up the API
@@ -123,7 +124,8 @@ impl Function {
             if is_trusted { &running.config } else { &Arc::new(redact::config(&running.config)) };
         let observation = state.clusters[0].observation().ok_or(documents::NOT_READ)?;
         let droplets = self.droplets(running).await?;
-        Ok(info(config, &self.token_origin, observation, &droplets))
+        let flags = ClusterFlags::for_other_machine(&running.config);
+        Ok(info(config, &self.token_origin, observation, &droplets, &flags))
     }
 
     async fn droplets(&self, running: &Running) -> DropletDocuments {
@@ -179,17 +181,18 @@ fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Runn
 
 /// Adds or removes a clone, and waits for the result. A refusal costs no API request.
 async fn scale(running: &Running, kind: Kind) -> Value {
+    let flags = &ClusterFlags::for_other_machine(&running.config);
     let mut states = running.handle.state.clone();
     let before = Arc::clone(&states.borrow_and_update());
     // Only one request may scale at a time, because two could not tell their results apart.
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
-        return refused(&before.clusters[0].explain(&Refusal::Busy).plain());
+        return refused(&flags.complete(before.clusters[0].explain(&Refusal::Busy)));
     }
 
     let command = match plan(&before, kind) {
         Ok(operation) => Command::Run { cluster: 0, operation },
-        Err(refusal) => return refused(&refusal),
+        Err(refusal) => return refused(&flags.complete(refusal)),
     };
     if running.handle.commands.send(command).await.is_err() {
         return refused(STOPPED);
@@ -210,8 +213,8 @@ async fn scale(running: &Running, kind: Kind) -> Value {
             drop(guard);
             wait_for_arrival(running, (**ended).clone()).await
         }
-        (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended),
-        _ => refused(&event.text().plain()),
+        (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended, flags),
+        _ => refused(&flags.complete(event.text())),
     }
 }
 
@@ -225,23 +228,23 @@ async fn wait_for_arrival(running: &Running, mut addition: OperationState) -> Va
         let is_current = addition.ended_at.is_none_or(|at| observation.at >= at);
         if is_current && clones.iter().all(|id| observation.arrival(*id) != Arrival::Pending) {
             addition.conclude_addition(Vec::new(), observation);
-            return operation(&addition);
+            return operation(&addition, &ClusterFlags::for_other_machine(&running.config));
         }
     }
     refused(STOPPED)
 }
 
-fn plan(state: &AppState, kind: Kind) -> Result<Operation, String> {
+fn plan(state: &AppState, kind: Kind) -> Result<Operation, Advice> {
     if let Some(refusal) = state.refusal() {
-        return Err(refusal.to_advice().plain());
+        return Err(refusal.to_advice());
     }
 
     let cluster = &state.clusters[0];
     let change = Change::of_key(kind, None).ok_or(documents::NOT_READ)?;
     match cluster.plan_change(&change) {
         Some(Ok(plan)) => Ok(Operation::requested(plan.change)),
-        Some(Err(refusal)) => Err(cluster.explain(&refusal).plain()),
-        None => Err(documents::NOT_READ.to_owned()),
+        Some(Err(refusal)) => Err(cluster.explain(&refusal)),
+        None => Err(documents::NOT_READ.into()),
     }
 }
 

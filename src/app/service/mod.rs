@@ -42,7 +42,7 @@ use self::notification::Notification;
 use self::notify::Notifier;
 pub(crate) use self::send::send_test;
 use self::supervisor::{Heartbeat, ReloadRequests};
-use crate::app::program::cluster_flags::LogFlags;
+use crate::app::program::cluster_flags::{ClusterFlags, LogFlags};
 use crate::app::program::config_watch::{ConfigWatch, keep_identity};
 use crate::app::program::console::Console;
 use crate::app::program::diagnostics;
@@ -230,6 +230,8 @@ impl<'a> Service<'a> {
             {
                 notification.set_past(&headline);
             }
+            let flags = ClusterFlags::for_other_machine(&running.config);
+            notification.text = flags.complete_stored(&notification.text);
             add_anomalies(&mut notification, running);
             self.notifier.send(&notification);
         }

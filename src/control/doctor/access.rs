@@ -67,10 +67,8 @@ impl Access {
         let Some(scope) = unchecked.missing_scope() else { return };
         let consequence = "If a cloud firewall protects the base droplet, its clones may have all \
                            their ports open.";
-        let diagnosis = Diagnosis {
-            consequence: consequence.to_owned(),
-            ..MissingScopes(vec![scope]).explain()
-        };
+        let diagnosis =
+            Diagnosis { consequence: consequence.into(), ..MissingScopes(vec![scope]).explain() };
         self.firewalls = Ok(vec![diagnosis]);
     }
 

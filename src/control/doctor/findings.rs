@@ -40,7 +40,8 @@ impl Diagnosis {
             monthly: if prices.is_empty() { None } else { Some(prices.iter().sum()) },
             unpriced: wasted.len() - prices.len(),
             fix: notice.finding_kind().and_then(fix_for),
-            ..Self::new(notice.level, topic, notice.what, &notice.consequence, solution)
+            consequence: notice.consequence,
+            ..Self::new(notice.level, topic, notice.what, "", solution)
         }
     }
 }

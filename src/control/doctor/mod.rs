@@ -82,7 +82,7 @@ pub struct Diagnosis {
     pub(crate) about: Topic,
     pub problem: Advice,
     /// The consequence of the problem. Empty if `problem` already states it.
-    pub(crate) consequence: String,
+    pub(crate) consequence: Advice,
     /// What to do, with the command or the address.
     pub(crate) solution: Advice,
     /// The droplets that have the problem.
@@ -150,7 +150,7 @@ impl Diagnosis {
             level,
             about,
             problem: problem.into(),
-            consequence: consequence.to_owned(),
+            consequence: consequence.into(),
             solution: solution.into(),
             droplets: Vec::new(),
             monthly: None,

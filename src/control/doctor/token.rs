@@ -2,7 +2,9 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::model::cluster::Membership;
+use crate::model::cluster::advise;
 use crate::model::findings::Level;
+use crate::util::advice::dropscale;
 
 /// The scopes that dropscale needs, except for those with which `init` creates a load balancer and
 /// a snapshot.
@@ -25,11 +27,13 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 
     let can_change_droplets = !missing.contains(&"droplet:update");
     if can_change_droplets && missing.contains(&"image:create") {
-        let consequence = "Without it, `dropscale deploy` cannot take a snapshot, and only \
-                           releases existing ones.";
+        let consequence = advise!(
+            "Without it, {} cannot take a snapshot, and only releases existing ones.",
+            dropscale("deploy")
+        );
         found.push(Diagnosis {
             level: Level::Info,
-            consequence: consequence.to_owned(),
+            consequence,
             ..MissingScopes(vec!["image:create"]).explain()
         });
     }

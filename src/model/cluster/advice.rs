@@ -435,9 +435,25 @@ impl fmt::Debug for Advice {
     }
 }
 
+thread_local! {
+    /// The flags for the document that is being written, because serde cannot pass them to a field.
+    static DOCUMENT_FLAGS: RefCell<CommandFlags> = RefCell::default();
+}
+
+impl Advice {
+    /// Gives these flags to every advice that `write` serializes, however deep in a value it is.
+    pub(crate) fn serialize_with<T>(flags: &CommandFlags, write: impl FnOnce() -> T) -> T {
+        let outer = DOCUMENT_FLAGS.replace(flags.clone());
+        let document = write();
+        DOCUMENT_FLAGS.set(outer);
+        document
+    }
+}
+
 impl Serialize for Advice {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.plain())
+        let text = DOCUMENT_FLAGS.with_borrow(|flags| self.clone().with_flags(flags));
+        serializer.serialize_str(&text.plain())
     }
 }
 

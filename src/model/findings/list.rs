@@ -111,11 +111,11 @@ impl ProblemList {
                 // Without a cause, the consequence would only say again that requests fail.
                 if problem.kind != NoticeKind::Explained {
                     problem.kind = NoticeKind::Explained;
-                    problem.consequence.clear();
+                    problem.consequence = Advice::default();
                 }
             } else if let Some(sequel) = &problem.sequel {
                 problem.what = "Requests fail".into();
-                problem.consequence.clone_from(sequel);
+                problem.consequence = sequel.into();
             }
         }
         self

@@ -58,7 +58,7 @@ pub(crate) struct Notice {
     pub what: Advice,
     /// `what` without its evidence, if that is too long for a row.
     pub brief: Option<String>,
-    pub consequence: String,
+    pub consequence: Advice,
     pub solution: Advice,
     /// Whether the reason for the decision says the same as `what`.
     pub is_reason: bool,
@@ -75,7 +75,7 @@ impl Notice {
             findings: Vec::new(),
             what: what.into(),
             brief: None,
-            consequence: String::new(),
+            consequence: Advice::default(),
             solution: Advice::default(),
             is_reason: false,
             sequel: None,
@@ -90,7 +90,7 @@ impl Notice {
         Self { brief: Some(brief.into()), ..self }
     }
 
-    pub fn with_consequence(self, consequence: impl Into<String>) -> Self {
+    pub fn with_consequence(self, consequence: impl Into<Advice>) -> Self {
         Self { consequence: consequence.into(), ..self }
     }
 
@@ -208,6 +208,6 @@ impl Notice {
 
     fn effect_and_advice(&self) -> Advice {
         let gap = if self.consequence.is_empty() || self.solution.is_empty() { "" } else { " " };
-        Advice::new(&self.consequence).then(gap).then(self.solution.clone().capitalized())
+        self.consequence.clone().then(gap).then(self.solution.clone().capitalized())
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::App;
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{AppState, ClusterState, Event, EventKind, Topic, Witness};
+use crate::control::worker::{
+    AppState, ClusterState, Event, EventKind, Topic, Witness, cluster_flag,
+};
 use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
@@ -72,7 +74,9 @@ impl App {
                 }
 
                 if index != self.shared.settings.cluster {
-                    let text = format!("{}: {}", cluster.spec.name, describe(event).plain());
+                    let text = describe(event).with_flags(&cluster_flag(&latest, cluster));
+                    let text =
+                        format!("{}: {}", cluster.spec.name, self.page_context().complete(text));
                     self.toast(event.level(), text);
                 } else if self.shared.is_paused || !is_told(event, cluster, self.tab()) {
                     let text = self.page_context().complete(describe(event));

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::control::recording::{Incident, Lane, LaneState, Playback};
+use crate::control::recording::{Incident, Lane, LaneState, Playback, restore_advice};
 use crate::control::worker::Event;
 use crate::model::cluster::{Metric, elapsed};
 use crate::tui::format::date;
@@ -41,7 +41,7 @@ pub fn markdown(
     let _ = writeln!(text, "{} to {}", date(start, zone), date(end, zone));
 
     let is_within = |event: &&Event| event.at >= start && (is_present || event.at <= end);
-    add_events(&mut text, events.iter().rev().filter(is_within), zone);
+    add_events(&mut text, events.iter().rev().filter(is_within), context);
     add_peaks(&mut text, [start, end], context);
     if let Some(past) = context.recorded {
         add_droplets(&mut text, &past.replay, [start, end], zone);
@@ -82,17 +82,17 @@ fn add_headlines(
 
 fn add_headline(text: &mut String, incident: &Incident, context: &Context) {
     let title = escape(&incident.title);
-    let story = escape(&incident.story);
+    let story = escape(&context.complete(restore_advice(&incident.story)));
     let time = date(incident.at, &context.options.zone);
     let _ = writeln!(text, "**{title}.** {story} ({time})\n");
 }
 
-fn add_events<'a>(text: &mut String, events: impl Iterator<Item = &'a Event>, zone: &TimeZone) {
+fn add_events<'a>(text: &mut String, events: impl Iterator<Item = &'a Event>, context: &Context) {
     *text += "\n## Events\n\n| time | level | event |\n|---|---|---|\n";
     for event in events {
-        let time = date(event.at, zone);
-        let _ =
-            writeln!(text, "| {time} | {:?} | {} |", event.level(), escape(&event.text().plain()));
+        let time = date(event.at, &context.options.zone);
+        let sentence = escape(&context.complete(event.text()));
+        let _ = writeln!(text, "| {time} | {:?} | {sentence} |", event.level());
     }
 }
 

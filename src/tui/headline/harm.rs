@@ -158,12 +158,12 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
 
 fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
     let context = viewpoint.context;
-    let brief = Part::new(Priority::Always, context.sentence(&news.brief.plain()));
+    let brief = Part::new(Priority::Always, context.sentence(&context.complete(&news.brief)));
     // The reason for a rejection has a share of errors of its own.
     if news.subject == Subject::Rejection {
-        row.add(Part::new(Priority::Always, news.brief.plain()));
+        row.add(Part::new(Priority::Always, context.complete(&news.brief)));
     } else {
-        row.add(brief.or_longer(Priority::Medium, context.sentence(&news.what.plain())));
+        row.add(brief.or_longer(Priority::Medium, context.sentence(&context.complete(&news.what))));
     }
     row.droplets.clone_from(&news.droplets);
     let key = viewpoint.key_of_advice(&news.solution, row);

@@ -13,7 +13,7 @@ use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::next::Situation;
 use crate::control::scaling::{Change, Deployment, Operation};
 use crate::control::worker::{ClusterState, Command};
-use crate::model::cluster::{Image, Observation, ReleaseState, ToAdvice, elapsed};
+use crate::model::cluster::{Image, Observation, ReleaseState, elapsed};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::tui::format::age;
@@ -138,14 +138,14 @@ impl SnapshotList {
             first_usable = snapshots.iter().take_while(|(image, _)| is_rejected(image)).count();
             for (image, details) in snapshots {
                 let deployment = Deployment::of(image, None, observation, &cluster.spec);
-                entries.push(release_entry(&image.name, &details, deployment, &cluster));
+                entries.push(release_entry(&image.name, &details, deployment, &cluster, context));
             }
 
             let base =
                 observation.base_member().map_or("the base droplet", |base| &base.droplet.name);
             let label = format!("Take a new snapshot of {base}");
             let deployment = Deployment::of_new_snapshot(None, observation, &cluster.spec);
-            entries.push(release_entry(&label, "", deployment, &cluster));
+            entries.push(release_entry(&label, "", deployment, &cluster, context));
         }
 
         let list =
@@ -159,11 +159,13 @@ fn release_entry(
     details: &str,
     deployment: Result<Deployment, Refusal>,
     cluster: &Arc<ClusterState>,
+    context: &Context,
 ) -> ListEntry {
     let cluster = Arc::clone(cluster);
+    let deployment = deployment.map_err(|refusal| context.complete(&refusal));
     ListEntry::new(label, details, move || match &deployment {
         Ok(deployment) => choose_options(deployment.clone(), &cluster),
-        Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_advice().plain())],
+        Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.clone())],
     })
 }
 

@@ -27,11 +27,11 @@ fn send(address: &str, request: &str, headers: &str, body: &str) -> (u16, String
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-fn get(address: &str, path: &str, headers: &str) -> (u16, String) {
+pub fn get(address: &str, path: &str, headers: &str) -> (u16, String) {
     send(address, &format!("GET {path}"), headers, "")
 }
 
-fn trusted() -> String {
+pub fn trusted() -> String {
     format!("x-require-whisk-auth: {SECRET}\r\n")
 }
 

@@ -1,5 +1,6 @@
 //! `auto --watch` as a service: logs, several clusters, systemd and notifications.
 
+mod advice;
 mod certificates;
 mod files;
 mod http;

@@ -22,6 +22,7 @@ use ratatui::style::Color;
 
 use crate::sample::{pairs, sample};
 
+mod advice;
 mod autoscaling;
 mod commands;
 mod dialogs;

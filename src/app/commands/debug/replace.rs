@@ -167,7 +167,7 @@ fn report(
             "server_errors": operator.server_errors.word(),
             "added": replacement.added.as_ref().map(identify),
             "removed": removed.map(identify),
-            "operations": replacement.operations.iter().map(documents::progress).collect::<Vec<_>>(),
+            "operations": documents::operations(&replacement.operations, &session.command_flags),
         })
     };
     let outcome = match exit {

@@ -70,7 +70,10 @@ impl Offer {
         let missing = |batch: &Vec<DropletId>| below_minimum(batch, &evaluation.observation, min);
         let for_minimum = batches.iter().map(missing).max()?;
         let (reason, clones) = match find_overload(batches, evaluation, session) {
-            Some(overload) => (overload.reason().plain(), overload.clones.max(for_minimum)),
+            Some(overload) => (
+                session.command_flags.complete(overload.reason()),
+                overload.clones.max(for_minimum),
+            ),
             None if for_minimum > 0 => {
                 (format!("fewer droplets than the minimum of {min} would serve"), for_minimum)
             }
@@ -78,9 +81,10 @@ impl Offer {
         };
 
         let counted = controller.count_other_droplets(evaluation).await;
-        let addition = Change::Up(clones)
+        let mut addition = Change::Up(clones)
             .plan(&counted.observation, session.spec(), &counted.policy, CONFIRMED)
             .ok()?;
+        scale::add_command_flags(&mut addition, session);
         if addition.limit.is_some() { None } else { Some(Self { reason, addition }) }
     }
 

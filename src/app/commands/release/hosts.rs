@@ -109,10 +109,9 @@ async fn read(
     };
 
     if let Some(lock) = observation.lock() {
-        console.warn(
-            &advise!("{}. Pass --wait to wait for it", Refusal::of_lock(lock, observation.at))
-                .plain(),
-        );
+        let text =
+            advise!("{}. Pass --wait to wait for it", Refusal::of_lock(lock, observation.at));
+        console.warn(&subject.command_flags().complete(text));
     }
     Ok(observation)
 }
@@ -123,7 +122,8 @@ async fn wait_for_cluster(
 ) -> Result<Arc<Observation>, Failure> {
     let first = Arc::new(session.observer().read().await?);
     let mut controller = session.controller();
-    let say = |text: &Advice| console.note(&safe(&text.plain(), console.style));
+    let say =
+        |text: &Advice| console.note(&safe(&session.command_flags.complete(text), console.style));
     let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
     let mut driver = driver.with_observation(Some(Arc::clone(&first)));
 
@@ -162,7 +162,8 @@ async fn read_group(
         let kind = discriminant(delay);
         if reported_kind != Some(kind) {
             reported_kind = Some(kind);
-            console.note(&safe(&answer.describe(situation).plain(), console.style));
+            let text = subject.command_flags().complete(answer.describe(situation));
+            console.note(&safe(&text, console.style));
         }
         let interval = observation.refresh_interval(spec.timing.step_poll * 2);
         attempts.record_wait(&answer, interval);

@@ -82,12 +82,12 @@ impl AutoRun {
 
     fn document(&self, session: &Session) -> Value {
         let status = json::status(self.status(session));
-        self.result.document(&status, self.evaluation.decision.action)
+        self.result.document(&status, self.evaluation.decision.action, &session.command_flags)
     }
 
     fn text(&self, session: &Session, console: Console) -> String {
         let status = text::status(self.status(session), console.style);
-        format!("{status}{}", describe(&self.result, console))
+        format!("{status}{}", describe(&self.result, session, console))
     }
 }
 
@@ -101,15 +101,19 @@ async fn evaluate_again(operator: &mut Operator<'_>) -> Option<Evaluation> {
 }
 
 /// Describes what was done, after the status.
-fn describe(result: &AutoResult, console: Console) -> String {
+fn describe(result: &AutoResult, session: &Session, console: Console) -> String {
     match result {
         AutoResult::NoChange => String::new(),
-        AutoResult::Operation(operation) => scale::result(operation, console.style),
+        AutoResult::Operation(operation) => {
+            scale::completed_result(operation, session, console.style)
+        }
         AutoResult::Planned(plan) => {
-            text::plan(plan, console.style) + &text::requests(&plan.requests, console.style)
+            let mut plan = plan.clone();
+            scale::add_command_flags(&mut plan, session);
+            text::plan(&plan, console.style) + &text::requests(&plan.requests, console.style)
         }
         AutoResult::Refused(refusal) => {
-            console.style.wrap(&advise!("refused: {}\n", refusal).plain())
+            console.style.wrap(&session.command_flags.complete(advise!("refused: {}\n", refusal)))
         }
     }
 }

@@ -91,8 +91,10 @@ async fn apply(
 
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
     let state = operator.run(Operation::requested(change), &observation.into()).await?;
-    console
-        .show(|| json::operation(&state), || completed_result(&state, session, console.style))?;
+    console.show(
+        || json::operation(&state, &session.command_flags),
+        || completed_result(&state, session, console.style),
+    )?;
     Ok(operator.exit_code(&state))
 }
 

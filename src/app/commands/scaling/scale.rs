@@ -23,7 +23,7 @@ use crate::control::scaling::{
 use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    Advice, DropletId, Message, Observation, Role, ToAdvice, advise, format_duration,
+    Advice, DropletId, Message, Observation, Role, advise, format_duration,
 };
 use crate::model::policy::{Assessment, Policy, Refusal, Warning};
 use crate::util::advice::dropscale;
@@ -219,7 +219,7 @@ pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Resul
     let change = Change::AttachAll;
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     if let Err(refusal @ Refusal::NothingToAttach) = plan {
-        return super::pause::report(&refusal.to_advice().plain(), console);
+        return super::pause::report(&session.command_flags.complete(&refusal), console);
     }
     scale(&change, Consent::of_yes(yes), &evaluation, controller, session, console).await
 }
@@ -546,7 +546,7 @@ pub(crate) fn conclude(
             message.headline.clone().into_sentence(operator.observation().as_deref());
         console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
     } else {
-        let mut document = json::operation(&state);
+        let mut document = json::operation(&state, &session.command_flags);
         let puts_into_service = matches!(
             state.kind.whole(),
             Kind::Up | Kind::Attach | Kind::PowerOn | Kind::Reboot | Kind::PowerCycle
@@ -627,7 +627,7 @@ pub fn outcome(state: &OperationState) -> Message {
 }
 
 /// The result of an operation in one line.
-pub fn result(state: &OperationState, style: Style) -> String {
+fn result(state: &OperationState, style: Style) -> String {
     match &state.outcome {
         Some(outcome) => outcome_line(outcome, style),
         None => outcome_line(&Outcome::Failed(outcome(state)), style),

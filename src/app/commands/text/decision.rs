@@ -1,13 +1,19 @@
 //! A decision in `status`: its sentence, and the table of its metrics.
 
 use super::{Cell, TextTable, age, colored, or_unknown, plain};
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, Style, safe};
 use crate::app::program::json::DropletHistory;
 use crate::model::cluster::{Metric, Observation, Reading, Sample, Scope};
 use crate::model::policy::{Decision, Explanation, Rule, ScalingAction, Vote};
 
 /// Returns one line, and a second one if something prevents the change.
-pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) -> String {
+pub fn sentence(
+    decision: &Decision,
+    explanation: &Explanation,
+    flags: &ClusterFlags,
+    style: Style,
+) -> String {
     let ink = match decision.action {
         ScalingAction::Up => Ink::Warning,
         ScalingAction::Down => Ink::Good,
@@ -15,12 +21,12 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
     };
 
     if let Some(refusals) = decision.explain_refusals() {
-        let refusals = style.paint(ink, &safe(&refusals.plain(), style));
-        let cause = safe(&explanation.cause.plain(), style);
+        let refusals = style.paint(ink, &safe(&flags.complete(refusals), style));
+        let cause = safe(&flags.complete(&explanation.cause), style);
         return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
 
-    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation).plain(), style)))
+    format!("{}\n", style.paint(ink, &safe(&flags.complete(decision.sentence(explanation)), style)))
 }
 
 /// Gives each droplet its value from the sample that a target decided on, since a mean could

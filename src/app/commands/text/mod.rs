@@ -12,14 +12,14 @@ use jiff::Timestamp;
 pub use plan::{plan, plan_line, shorten_names};
 pub use table::{Cell, TextTable, colored, or_unknown, plain};
 
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, Style, safe};
 use crate::app::program::json::StatusValues;
 use crate::config::{Config, Origin};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, ToAdvice, elapsed,
-    format_duration,
+    ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
 };
 use crate::model::findings::{Level, LikelyCause};
 use crate::model::policy::{Policy, Rule};
@@ -217,6 +217,7 @@ pub fn info(
     config: &Config,
     token_origin: &str,
     observation: &Observation,
+    flags: &ClusterFlags,
     style: Style,
 ) -> String {
     let cluster = config.cluster();
@@ -231,7 +232,7 @@ pub fn info(
     }
 
     for problem in &observation.problems {
-        text += &finding_line(Level::Warning, &problem.to_advice().plain(), style);
+        text += &finding_line(Level::Warning, &flags.complete(problem), style);
     }
     format!("{text}\n{}", configuration(config, token_origin, style))
 }

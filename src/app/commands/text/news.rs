@@ -80,12 +80,12 @@ impl News<'_> {
     }
 
     fn add_decision_and_problems(&mut self) {
-        let StatusValues { evaluation, spec, .. } = self.values;
+        let StatusValues { evaluation, spec, command_flags, .. } = self.values;
         let decision = &evaluation.decision;
-        let mut explanation = evaluation.explanation();
-        explanation.cause = self.values.command_flags.add_to(explanation.cause);
+        let sentence =
+            decision::sentence(decision, &evaluation.explanation(), command_flags, self.style);
         let mut rank = rank_of(decision, self.assessment.harm);
-        let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
+        let mut text = self.style.wrap(&sentence);
         let situation = evaluation.situation(spec);
         if let Some(remark) = outlook(decision, situation).remark(situation) {
             text += &self.line(&remark);

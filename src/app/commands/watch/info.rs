@@ -56,13 +56,26 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     };
 
     let origin = &session.token_origin;
+    let flags = &session.command_flags;
     match console.format {
         OutputFormat::Json => {
             let droplets = session.client.droplet_documents(&session.spec().tag).await?;
-            console.document(&json::info(&session.config, origin, &observation, &droplets))?;
+            console.document(&json::info(
+                &session.config,
+                origin,
+                &observation,
+                &droplets,
+                flags,
+            ))?;
         }
         OutputFormat::Text => {
-            console.print(&text::info(&session.config, origin, &observation, console.style))?;
+            console.print(&text::info(
+                &session.config,
+                origin,
+                &observation,
+                flags,
+                console.style,
+            ))?;
         }
     }
     Ok(Exit::Done)

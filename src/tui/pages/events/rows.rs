@@ -139,7 +139,7 @@ impl EventRow {
     }
 
     /// Returns what the operation is known to have done to its droplets.
-    fn last_result(&self) -> String {
+    fn last_result(&self, context: &Context) -> String {
         for event in self.details.iter().rev() {
             let EventKind::OperationEnded { kind, droplet, outcome } = &event.kind else {
                 continue;
@@ -149,7 +149,7 @@ impl EventRow {
                 break;
             }
             if outcome.is_done() {
-                return outcome.text().plain();
+                return context.complete(outcome.text());
             }
         }
 
@@ -177,7 +177,8 @@ impl EventRow {
         // The operation's own end or a recovery knows more than a record without a good result.
         let is_complete = is_work && self.event.level() == Level::Done;
         let is_release = matches!(self.event.kind, EventKind::Released { .. });
-        let extra = if is_complete || is_release { String::new() } else { self.last_result() };
+        let extra =
+            if is_complete || is_release { String::new() } else { self.last_result(context) };
         Wording { marked_by: &self.event, text, extra }
     }
 
@@ -202,12 +203,20 @@ impl EventRow {
 
         let sentence = |text: Advice| text.into_sentence(context.cluster.observation());
         if self.tells_start() {
-            Wording { marked_by: start, text: sentence(reason.clone()), extra: self.last_result() }
+            Wording {
+                marked_by: start,
+                text: sentence(reason.clone()),
+                extra: self.last_result(context),
+            }
         } else if *kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
             Wording::new(end, sentence(result.into()))
         } else {
-            Wording { marked_by: end, text: sentence(result.into()), extra: reason.plain() }
+            Wording {
+                marked_by: end,
+                text: sentence(result.into()),
+                extra: context.complete(reason),
+            }
         }
     }
 

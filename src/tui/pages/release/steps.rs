@@ -103,7 +103,10 @@ impl Comparison<'_> {
         {
             if running.is_release_step && is_attaching(&self.context) {
                 let step = NextStep::Do(StepAction::ReturnBase);
-                return Some(step.describe(self.observation, &self.context.cluster.spec).plain());
+                return Some(
+                    self.context
+                        .complete(step.describe(self.observation, &self.context.cluster.spec)),
+                );
             }
             if !running.state.kind.is_of_release() {
                 return Some(format!("{} first", running.title));

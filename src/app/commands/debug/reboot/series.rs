@@ -261,7 +261,7 @@ fn report(
             "rebooted": series.rebooted,
             "skipped": series.skipped.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
             "remaining": series.waiting.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
-            "operations": series.operations.iter().map(documents::progress).collect::<Vec<_>>(),
+            "operations": documents::operations(&series.operations, &session.command_flags),
         })
     };
     console

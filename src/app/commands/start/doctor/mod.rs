@@ -17,9 +17,10 @@ use super::survey;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::{completed_result, confirm};
 use crate::app::commands::{steps, text};
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::json::progress;
+use crate::app::program::json;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::screen::{Activity, StepEnd};
 use crate::app::program::session::Session;
@@ -139,7 +140,10 @@ async fn report_missing_scopes(
     }
 
     let found = [MissingScopes(missing).explain()];
-    console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
+    console.show(
+        || document(&found, &[], &session.command_flags),
+        || report(&found, session, console.style),
+    )?;
     Ok(Exit::Unauthorized)
 }
 
@@ -202,7 +206,7 @@ async fn repair(
 
     let gap = if console.is_live() { "" } else { "\n" };
     console.show(
-        || document(&remaining, &operations),
+        || document(&remaining, &operations, &session.command_flags),
         || format!("{gap}{results}Now:\n{}", report(&remaining, session, console.style)),
     )?;
     match exit_code(&remaining) {
@@ -253,7 +257,7 @@ fn report_without_login(
 ) -> Result<Exit, Failure> {
     // Scripts expect no `checks` from a healthy cluster, so the note on the skipped survey is not
     // among them.
-    let mut document = document(&found, &[]);
+    let mut document = document(&found, &[], &session.command_flags);
     if let Some(base) = observation.base_member() {
         let command = session.command_flags.command("doctor --ssh");
         let remedy = format!("Run `{command}`, which only reads");
@@ -278,10 +282,7 @@ async fn log_in_and_report(
         check_by_login(login, &session.client, observation, clone, session.policy().fast_path)
             .await;
     drop(logging_in);
-    for mut diagnosis in diagnoses {
-        diagnosis.solution = session.command_flags.add_to(&diagnosis.solution);
-        found.push(diagnosis);
-    }
+    found.extend(diagnoses);
     if let Some(of_base) = surveys.first_mut() {
         of_base.estimate_connections(highest_maximum(session));
     }
@@ -302,7 +303,7 @@ async fn log_in_and_report(
         }
         OutputFormat::Json => {
             found.extend(surveys.iter().flat_map(Survey::notes));
-            let mut document = document(&found, &[]);
+            let mut document = document(&found, &[], &session.command_flags);
             document["surveys"] = surveys.iter().map(survey::document).collect();
             console.document(&document)?;
         }
@@ -387,10 +388,6 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     checks.begin("account");
     found.extend(Box::pin(check_account(session, observation, &mut unchecked)).await);
     found.extend(Unchecked::notes(&unchecked));
-
-    for diagnosis in &mut found {
-        diagnosis.solution = session.command_flags.add_to(&diagnosis.solution);
-    }
     found
 }
 
@@ -514,15 +511,15 @@ fn waste(found: &[Diagnosis]) -> (f64, usize) {
     (monthly, found.iter().map(|diagnosis| diagnosis.unpriced).sum())
 }
 
-fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
+fn document(found: &[Diagnosis], operations: &[OperationState], flags: &ClusterFlags) -> Value {
     let (monthly, unpriced) = waste(found);
     json!({
         "success": exit_code(found) == Exit::Done,
-        "checks": found.iter().map(check_document).collect::<Vec<_>>(),
+        "checks": flags.document(|| found.iter().map(check_document).collect()),
         "monthly": monthly,
         "unpriced": unpriced,
-        "operation": operations.last().map(progress),
-        "operations": operations.iter().map(progress).collect::<Vec<_>>(),
+        "operation": operations.last().map(|state| json::progress(state, flags)),
+        "operations": json::operations(operations, flags),
     })
 }
 
@@ -533,7 +530,7 @@ fn check_document(diagnosis: &Diagnosis) -> Value {
 }
 
 fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
-    list(found, style) + &summary(found, &session.spec().name, style)
+    list(found, &session.command_flags, style) + &summary(found, &session.spec().name, style)
 }
 
 fn report_with_surveys(
@@ -547,7 +544,7 @@ fn report_with_surveys(
         let title = style.paint(Ink::Strong, &safe(&survey.droplet.name, style));
         let _ = writeln!(text, "{title}\n{}", survey::checklist(&survey.report, style));
     }
-    text += &list(found, style);
+    text += &list(found, &session.command_flags, style);
 
     let findings: usize = surveys.iter().map(|survey| survey.report.findings.len()).sum();
     // "No problems found" would contradict a finding.
@@ -565,12 +562,12 @@ fn report_with_surveys(
     text
 }
 
-fn list(found: &[Diagnosis], style: Style) -> String {
+fn list(found: &[Diagnosis], flags: &ClusterFlags, style: Style) -> String {
     let mut text = String::new();
     for diagnosis in found {
-        text += &text::finding_line(diagnosis.level, &diagnosis.problem.plain(), style);
-        let details = [&diagnosis.consequence, &diagnosis.solution.plain()];
-        for line in details.into_iter().filter(|line| !line.is_empty()) {
+        text += &text::finding_line(diagnosis.level, &flags.complete(&diagnosis.problem), style);
+        let details = [&diagnosis.consequence, &diagnosis.solution].map(|it| flags.complete(it));
+        for line in details.iter().filter(|line| !line.is_empty()) {
             let _ = writeln!(text, "{}", style.wrap(&format!("  {}", safe(line, style))));
         }
     }
@@ -611,13 +608,13 @@ mod tests {
     fn an_unknown_price_is_not_zero() {
         let wasted = Diagnosis { unpriced: 1, ..Diagnosis::of_configuration("web001 is off") };
         let found = [wasted.clone(), Diagnosis { monthly: Some(12.0), ..wasted }];
-        let report = document(&found, &[]);
+        let report = document(&found, &[], &ClusterFlags::default());
         assert_eq!((&report["monthly"], &report["unpriced"]), (&json!(12.0), &json!(2)));
         let text = summary(&found, "web", Style::default());
         assert!(
             text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"),
             "{text}"
         );
-        assert_eq!(document(&[], &[])["monthly"].to_string(), "0.0");
+        assert_eq!(document(&[], &[], &ClusterFlags::default())["monthly"].to_string(), "0.0");
     }
 }

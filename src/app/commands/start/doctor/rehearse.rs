@@ -125,7 +125,10 @@ pub async fn run(
 /// the report.
 fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
     if let Some(suspicion) = &rehearsal.suspicion {
-        console.error(&format!("error: {}", safe(&suspicion.plain(), console.style)));
+        console.error(&format!(
+            "error: {}",
+            safe(&session.command_flags.complete(suspicion), console.style)
+        ));
     }
     let Some(failed) = rehearsal.failed_operation() else {
         return if rehearsal.suspicion.is_some() { Exit::Failed } else { Exit::Done };

@@ -54,8 +54,8 @@ impl Init<'_> {
         notes.extend(check_health_port(own));
         for note in notes {
             let text =
-                advise!("{}. {} {}", note.problem.capitalized(), note.consequence, note.solution)
-                    .plain();
+                advise!("{}. {} {}", note.problem.capitalized(), note.consequence, note.solution);
+            let text = self.command_flags(proposal).complete(text);
             self.console.note(&safe(text.trim_end(), self.console.style));
         }
     }

@@ -322,11 +322,19 @@ impl<'a> Init<'a> {
         self.console.warn(&safe(text, self.console.style));
     }
 
+    /// Returns the flags with which a command will reach the new cluster, and not an earlier one.
+    fn command_flags(&self, proposal: &Proposal) -> ClusterFlags {
+        if self.existing.clusters.is_empty() {
+            return ClusterFlags::as_given(self.global);
+        }
+        ClusterFlags::with_cluster(self.global, Some(proposal.name.clone()))
+    }
+
     /// Warns if the snapshot that the user has named, or that clones run, is old.
     fn warn_of_old_snapshot(&self, proposal: &Proposal, inventory: &Inventory) {
         let Wanted::Found(image) = &proposal.snapshot else { return };
         let Some(days) = image.days_if_old(inventory.at) else { return };
-        let deploy = ClusterFlags::as_given(self.global).command("deploy");
+        let deploy = self.command_flags(proposal).command("deploy");
         self.warn(&format!(
             "the snapshot {} is {days} days old, so clones lack what has changed on {} since. For \
              a fresh one, pass --snapshot with a new name, or run `{deploy}` afterwards",
@@ -568,7 +576,7 @@ fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
         clone_differences(base, |tag| *tag == cluster.tag)
     {
         console.warn(&safe(
-            &advise!("{}. {consequence} {}", problem, solution).plain(),
+            &advise!("{}. {} {}", problem, consequence, solution).plain(),
             console.style,
         ));
     }

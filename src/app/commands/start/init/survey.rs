@@ -4,7 +4,6 @@ use super::Init;
 use super::https::Https;
 use super::questions::ask_yes;
 use crate::app::commands::start::survey::{checklist, print_lines};
-use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{
@@ -53,7 +52,7 @@ impl Init<'_> {
         }
         self.check_account(proposal, firewalls, &mut survey.report).await;
 
-        let flags = ClusterFlags::as_given(self.global);
+        let flags = self.command_flags(proposal);
         survey.report.complete_remedies(|remedy| flags.add_to(remedy));
 
         if self.console.is_interactive() {
@@ -124,7 +123,7 @@ impl Init<'_> {
                 Ok(found) => report.findings.extend(found.into_iter().map(|diagnosis| Finding {
                     topic,
                     evidence: diagnosis.problem.plain(),
-                    consequence: diagnosis.consequence,
+                    consequence: diagnosis.consequence.plain(),
                     remedy: diagnosis.solution,
                     danger: None,
                 })),

@@ -23,6 +23,7 @@ use tokio::time::sleep;
 
 use crate::app::commands::find::find_start;
 use crate::app::commands::text::TextTable;
+use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::{Global, OutputFormat};
@@ -140,7 +141,11 @@ pub async fn run(
         shows_output: args.details,
         later_deletions: LaterDeletions::default(),
     };
-    let mut printer = HistoryPrinter::new(args, &cloud, console);
+    let flags = match config {
+        Some(config) => ClusterFlags::new(global, config),
+        None => ClusterFlags::as_given(global),
+    };
+    let mut printer = HistoryPrinter::new(args, &cloud, flags, console);
     let mut entries = merge(filter.select(records), recording, incidents, cloud);
     if let Some(start) = start {
         entries.retain(|entry| entry.at() >= start);
@@ -150,7 +155,7 @@ pub async fn run(
         console.print("No history yet.\n")?;
         return Ok(Exit::Done);
     }
-    printer.print(&entries, args.limit)?;
+    printer.print(entries, args.limit)?;
     if args.follow {
         return follow(tail, &folder, filter, printer).await;
     }
@@ -168,7 +173,8 @@ pub async fn table(
     let actions = async { Ok(client.all_actions()) };
     let cloud = cloud::read_parts(client.clone(), actions, spec, console).await?;
 
-    let mut printer = HistoryPrinter::new(&HistoryArgs::default(), &cloud, console);
+    let mut printer =
+        HistoryPrinter::new(&HistoryArgs::default(), &cloud, ClusterFlags::default(), console);
     Ok(printer.render(&merge(records, RecordedPeriod::default(), Vec::new(), cloud), None))
 }
 
@@ -215,7 +221,7 @@ async fn follow(
         let records = tail.read().map_err(|error| cannot_read(folder, &error))?;
         let steps: Vec<HistoryEntry> =
             filter.select(records).into_iter().map(Box::new).map(HistoryEntry::Step).collect();
-        printer.print(&steps, None)?;
+        printer.print(steps, None)?;
     }
 }
 
@@ -250,31 +256,46 @@ struct HistoryPrinter {
     is_detailed: bool,
     /// The cluster's droplets, if they are known.
     existing: Option<BTreeSet<u64>>,
+    flags: ClusterFlags,
     console: Console,
 }
 
 impl HistoryPrinter {
-    fn new(args: &HistoryArgs, cloud: &CloudHistory, console: Console) -> Self {
+    fn new(
+        args: &HistoryArgs,
+        cloud: &CloudHistory,
+        flags: ClusterFlags,
+        console: Console,
+    ) -> Self {
         let table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]);
         Self {
             table: table.wrapped("REASON").or_stacked("DROPLET"),
             is_detailed: args.details || args.follow,
             existing: cloud.droplets.as_ref().map(|names| names.keys().map(|id| id.0).collect()),
+            flags,
             console,
         }
     }
 
     /// Prints the last entries. Text continues the table that was printed before.
-    fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
+    fn print(
+        &mut self,
+        mut entries: Vec<HistoryEntry>,
+        limit: Option<usize>,
+    ) -> Result<(), Failure> {
+        for entry in &mut entries {
+            entry.add_flags(&self.flags);
+        }
+
         let console = self.console;
         if console.format == OutputFormat::Json {
-            for entry in last(entries, limit) {
+            for entry in last(&entries, limit) {
                 console.document_line(&entry.document())?;
             }
             return Ok(());
         }
 
-        let text = self.render(entries, limit);
+        let text = self.render(&entries, limit);
         console.print_next(&text)
     }
 
@@ -336,8 +357,9 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
                     Some(file) => format!(" --config {}", quote(&file.to_string_lossy())),
                     None => String::new(),
                 };
+                let cluster = config.map_or_default(ClusterFlags::for_other_machine).flags;
                 console.note(&format!(
-                    "For the steps of the service, run `sudo dropscale history{flag}`"
+                    "For the steps of the service, run `sudo dropscale history{flag}{cluster}`"
                 ));
             }
             Vec::new()
@@ -433,6 +455,21 @@ impl HistoryEntry {
             Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
+        }
+    }
+
+    /// Makes the commands in a stored sentence reach the cluster that it is about.
+    fn add_flags(&mut self, flags: &ClusterFlags) {
+        let texts: Vec<&mut String> = match self {
+            Self::Step(record) if !record.has_output() => {
+                record.text.iter_mut().chain(&mut record.reason).collect()
+            }
+            Self::Problem(event, _) => vec![&mut event.text],
+            Self::Incident(incident) => vec![&mut incident.title, &mut incident.story],
+            _ => Vec::new(),
+        };
+        for text in texts {
+            *text = flags.complete_stored(text);
         }
     }
 

@@ -56,7 +56,6 @@ pub async fn status(
     let mut reader = ProblemReader { watched, resources: &resources, certificates };
     let WatchedProblems { findings, mut notices } = reader.read(&group, &observation).await;
 
-    let timing = &Subject::Group(watched).spec().timing;
     let mut parts = Vec::new();
     if watched.is_account() {
         for (group, observation) in watched.parts().await {
@@ -64,12 +63,12 @@ pub async fn status(
                 reader.read(&group, &observation).await;
             notices.extend(own.iter().filter(|it| it.kind == NoticeKind::GroupErrors).cloned());
             let problems = ProblemList::without_evaluation(&findings, own);
-            parts.push(describe(&group, &observation, &problems, timing, style));
+            parts.push(describe(&group, &observation, &problems, watched, style));
         }
     }
     let problems = ProblemList::without_evaluation(&findings, notices);
     let Description { mut document, text: group_text } =
-        describe(&group, &observation, &problems, timing, style);
+        describe(&group, &observation, &problems, watched, style);
 
     let init_command = watched.init_command().await;
     let offered_command = if watched.group.manager.is_none() { init_command } else { None };
@@ -165,21 +164,23 @@ fn describe(
     group: &Group,
     observation: &Observation,
     problems: &ProblemList,
-    timing: &Timing,
+    watched: &WatchedGroup,
     style: Style,
 ) -> Description {
+    let timing = &Subject::Group(watched).spec().timing;
+    let flags = &watched.account.command_flags;
     let document = json!({
         "group": group.name,
         "description": group.describe(),
         "dropletCount": observation.count(),
         "droplets": observation.members.iter().map(droplet_document).collect::<Vec<_>>(),
-        "findings": problems.to_json(Advice::plain),
+        "findings": problems.to_json(|text| flags.complete(text)),
         "at": observation.at,
     });
 
     let mut text = overview(group, observation, timing, style);
     for problem in problems.iter() {
-        text += &text::finding_line(problem.level, &problem.text().plain(), style);
+        text += &text::finding_line(problem.level, &flags.complete(problem.text()), style);
     }
     Description { document, text }
 }
