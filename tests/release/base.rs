@@ -196,6 +196,8 @@ async fn a_retired_base_droplet_only_counts_for_money_and_the_account() {
     bench.configure().max_monthly_cost = None;
     assert!(can_grow(&bench).await && !can_grow(&bench).await);
     assert!(!bench.findings().await.contains("maximum"));
+    let refused = format!("{:?}", bench.run(Change::Up(1)).await.outcome);
+    assert!(refused.contains("aximum") && !refused.contains("web-base"), "{refused}");
 
     let mut bench = cluster(2, "account.droplet_limit = 4");
     bench.configure().max = 4;

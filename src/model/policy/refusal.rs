@@ -472,7 +472,12 @@ impl Refusal {
         }
 
         let finishing: Vec<&Member> = observation.finishing().collect();
-        let is_taken_out = |member: &&Member| member.stage() == Stage::Out(Absence::TakenOut);
+        let ignores_base =
+            matches!(self, Self::AtMaximum { .. }) && observation.is_base_beside_maximum();
+        let is_taken_out = |member: &&Member| {
+            member.stage() == Stage::Out(Absence::TakenOut)
+                && !(ignores_base && Some(member.droplet.id) == observation.base)
+        };
         let taken_out: Vec<&Member> = observation.members.iter().filter(is_taken_out).collect();
 
         // Only queue workers finish jobs, and only a load balancer's droplets are taken out.

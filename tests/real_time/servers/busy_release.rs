@@ -62,8 +62,9 @@ fn a_small_cluster_has_all_its_places_for_a_rush_after_two_releases_and_a_rollba
     let world = SharedWorld::new(&scenario(1, 0.4), 1, clock.clone()).unwrap();
     let site = Site { api: Api::serve(world), home: tempfile::tempdir().unwrap() };
     let settings = "min = 2\nmax = 4\nscaling_interval = '10s'";
-    let names = NAMES.replace("load = 90.0", "load = 60.0");
-    site.configure(&format!("{names}{settings}\n{}", TIMING.replace("drain = 0", "drain = 3")));
+    let names = NAMES.replace("load = 90.0", "load = 0.5");
+    let timing = TIMING.replace("drain = 0", "drain = 3\nmetrics_window = '3s'");
+    site.configure(&format!("{names}{settings}\n{timing}"));
     let proxy = Proxy::start(&site.api.world, &clock, site.home.path());
 
     for name in ["second", "third"] {
@@ -74,7 +75,7 @@ fn a_small_cluster_has_all_its_places_for_a_rush_after_two_releases_and_a_rollba
     assert_eq!(site.versions(), ["second"; 2]);
 
     // Two droplets just cope with the first wave, and the second one needs all four.
-    let mut service = site.start("auto --watch");
+    let mut service = site.start("auto --watch --every 1s");
     site.api.world.with(|world| world.set_load_factor(2.4));
     poll::until("four droplets", || site.api.members().len() == 4);
     site.api.world.with(|world| world.set_load_factor(4.0));
