@@ -30,7 +30,7 @@ const NAMES: [&str; 5] = [
 
 #[test]
 fn everything_for_the_last_release_still_works() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/090c306");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/bcbea3b2");
     let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
     Theme::load(&folder.join("theme.toml")).unwrap();
 
@@ -179,6 +179,11 @@ fn the_journal_of_090c306_is_read_whole() {
 }
 
 #[test]
+fn the_journal_of_bcbea3b2_is_read_whole() {
+    assert_read_whole(include_str!("../released/bcbea3b2/state/journal.jsonl"));
+}
+
+#[test]
 fn the_short_journal_of_each_release_is_read_whole() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     let mut journals = files_in(&root, "jsonl");
@@ -237,6 +242,19 @@ fn with_started_release(template: &str, settings: &str) -> Site {
         site.api.world.with(|world| world.create_tag(tag)).unwrap();
     }
     site
+}
+
+#[test]
+fn a_base_droplet_that_bcbea3b2_has_retired_stays_out_while_the_cluster_grows() {
+    let site = with_started_release(include_str!("../released/bcbea3b2/release.toml"), "");
+    let base = site.api.id("base");
+    site.api.world.with(|world| world.detach_by_hand(base));
+
+    site.run("history", 0).says("web-v2").says("reboot").says("web004");
+    site.run("up --yes", 0);
+    assert_eq!(site.versions()[1], "web-v2");
+    assert_eq!(site.api.members(), ["web001", "web002"]);
+    assert_eq!(site.api.tags("base", "dropscale-retired").len(), 1);
 }
 
 #[test]
@@ -300,6 +318,9 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 /// Droplets keep the scripts that were installed on them. Once the probe changes, `servers` has to
 /// test the released one too, as it does with the dispatcher.
 #[test]
-fn the_probe_of_090c306_is_the_one_that_the_ssh_tests_run() {
-    assert_eq!(include_str!("../released/090c306/probe.sh"), include_str!("../../assets/probe.sh"));
+fn the_probe_of_bcbea3b2_is_the_one_that_the_ssh_tests_run() {
+    assert_eq!(
+        include_str!("../released/bcbea3b2/probe.sh"),
+        include_str!("../../assets/probe.sh")
+    );
 }

@@ -63,3 +63,8 @@ fn what_0150406_has_recorded_is_read_whole() {
 fn what_090c306_has_recorded_is_read_whole() {
     assert_eq!(count_samples("090c306"), [169, 169, 5, 4, 4, 5]);
 }
+
+#[test]
+fn what_bcbea3b2_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("bcbea3b2"), [60, 20, 8]);
+}

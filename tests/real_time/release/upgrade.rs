@@ -25,6 +25,11 @@ fn interrupt_release(launch: Launch, flaw: Flaw, started: usize) -> Site {
     });
     kill_process(Pid::from_child(&deploy.child), Signal::INT).unwrap();
     assert_ne!(deploy.end().code, Some(0));
+
+    // If a create request had no response yet, the lock is left to expire, which takes five minutes.
+    for lock in site.api.tags("base", "dropscale:claim:") {
+        site.api.world.with(|world| world.delete_tag(&lock)).unwrap();
+    }
     site
 }
 

@@ -29,9 +29,8 @@ case $SSH_ORIGINAL_COMMAND in
     ;;
 esac
 
-# How dropscale asks for a command and the proof of its end, how 0.3.0 did, and how `doctor --ssh` asks whether it may.
+# How dropscale asks for a command and the proof of its end, and how `doctor --ssh` asks whether it may.
 run='echo dropscale-ready >&2; "${SHELL:-sh}" -c "echo dropscale-ready$IFS$DROPSCALE_COMMAND"; echo dropscale-exit $?'
-released='"${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?'
 ask='echo dropscale-ready; echo dropscale-exit 0'
 # How it looks for a command that it has marked.
 find='echo dropscale-ready; code=1; [ -r /proc/$$/cmdline ] && code=0; for file in /proc/[0-9]*/cmdline; do words=; read -r words 2>/dev/null <"$file"; case $words in *dropscale-mark-"$1"*) code=75;; esac; done; echo dropscale-exit $code'
@@ -47,8 +46,6 @@ for allowed in "$@" 'cloud-init status --wait'; do
     start="exec env 'DROPSCALE_COMMAND=$quoted' sh -c"
     case $SSH_ORIGINAL_COMMAND in
     "$start '$run'" | "$start '$run' sh dropscale-mark-$mark") script=$run ;;
-    # It would report success if `printenv` failed. That version does not expect the first line on standard error.
-    "$start '$released'") script=${run#*;} ;;
     "$start '$ask'") script=$ask ;;
     *) continue ;;
     esac
