@@ -479,3 +479,13 @@ fn status_and_doctor_say_why_a_source_is_unknown_or_traffic_is_lost() {
         }
     }
 }
+
+#[test]
+fn the_hook_has_to_pass_for_one_of_the_serving_droplets() {
+    let api = Api::of(&scenario(""));
+    let failing = format!("{SOUND}\nclone.check = 'false'");
+    assert_only(&api, &failing, 1, "`clone.check` fails for web-base, web001, web002", "firewalls");
+
+    let only_clones = "clone.check = ['sh', '-c', 'test $DROPSCALE_DROPLET != web-base']";
+    assert_eq!(doctor(&api, &format!("{SOUND}\n{only_clones}")), (0, Vec::new()));
+}

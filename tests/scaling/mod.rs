@@ -38,3 +38,4 @@ mod several;
 mod shutdown;
 mod spanning_sample;
 mod unchecked;
+mod witnesses;

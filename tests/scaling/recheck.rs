@@ -20,7 +20,7 @@ use crate::random::actors::run::queue_workers::local;
 use crate::sample::sample;
 
 /// Returns true if the hook passes for a droplet.
-type Passes = fn(&World, &Droplet) -> bool;
+pub type Passes = fn(&World, &Droplet) -> bool;
 
 struct Check(SharedWorld, Passes);
 
@@ -48,7 +48,7 @@ impl Bench {
         self.hooks = Some(Arc::new(Check(self.world.clone(), passes)));
     }
 
-    fn is_attached(&self, name: &str) -> bool {
+    pub fn is_attached(&self, name: &str) -> bool {
         self.by_hand(name, |world, id| world.balancers()[0].members.contains_key(&id))
     }
 }

@@ -73,6 +73,7 @@ fn of_clusters() -> Vec<FindingKind> {
         FindingKind::NobodyScales { host: s("bastion"), since: now(), has_stopped: false },
         FindingKind::OtherLimits { host: s("bastion"), limits: (3, 8), own: (2, 4) },
         FindingKind::NoLiveSamples { error: s("permission denied") },
+        FindingKind::UncheckedClones { names: vec![s("web002"), s("web003")] },
         FindingKind::Releasing { snapshot: s("web-v2"), new: 1, all: 5 },
         FindingKind::ScaledRepeatedly { times: 3 },
         FindingKind::SeveralLocks { count: 2 },

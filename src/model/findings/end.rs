@@ -104,6 +104,7 @@ impl FindingGroup<'_> {
             FindingKind::TooManyDroplets { .. } => {
                 "the cluster is within its maximum again".to_owned()
             }
+            FindingKind::UncheckedClones { .. } => "no clone is marked as unchecked".to_owned(),
             FindingKind::NobodyScales { .. } => "a machine scales this cluster again".to_owned(),
             FindingKind::Release(ReleaseFinding::Blocked(_)) => {
                 "the release is no longer blocked".to_owned()

@@ -88,6 +88,8 @@ pub enum FindingKind {
         /// Why one of the droplets cannot be sampled.
         error: String,
     },
+    /// Clones have joined without passing `clone.check`, because it failed for all droplets.
+    UncheckedClones { names: Vec<String> },
     /// Something is wrong with a release.
     Release(ReleaseFinding),
     /// A release replaces clones.

@@ -91,6 +91,10 @@ impl FindingGroup<'_> {
             FindingKind::NoLiveSamples { .. } => {
                 Advice::new("check that ").name(Remedy::ShowPrograms).then(" works for this user")
             }
+            FindingKind::UncheckedClones { .. } => advise!(
+                "correct the hook, or a firewall that locks it out, and test it with {}",
+                dropscale("doctor --rehearse")
+            ),
             _ => self.solution_for_droplets(),
         }
     }

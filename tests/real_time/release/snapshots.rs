@@ -315,8 +315,8 @@ fn rejected_snapshots_take_no_place() {
         add_taken(&site, name);
     }
     let failing = site.home.path().join("failing.toml");
-    std::fs::write(&failing, format!("{NAMES}clone.check = 'false'\n{TIMING}health = '1s'\n"))
-        .unwrap();
+    let hook = "clone.check = ['sh', '-c', 'case $DROPSCALE_SNAPSHOT in bad*) false; esac']";
+    std::fs::write(&failing, format!("{NAMES}{hook}\n{TIMING}health = '1s'\n")).unwrap();
     for name in ["bad1", "bad2"] {
         site.run(&format!("deploy {name} --yes --config {}", failing.display()), 1);
     }

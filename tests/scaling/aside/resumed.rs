@@ -22,7 +22,7 @@ use crate::sample::pairs;
 use crate::scaling::bench::Bench;
 use crate::scaling::reboot::room::busy_cluster;
 
-/// A `clone.check` that notes for each run whether its droplet was behind the load balancer.
+/// A `clone.check` that notes for each run on the new clone whether that was behind the load balancer.
 #[derive(Debug)]
 struct Check {
     world: SharedWorld,
@@ -38,7 +38,9 @@ impl Hooks for Check {
         let id = call.droplet.id.0;
         let is_attached =
             self.world.with(|world| world.balancers().last().unwrap().members.contains_key(&id));
-        self.runs.lock().unwrap().push(is_attached);
+        if call.droplet.pending().is_some() {
+            self.runs.lock().unwrap().push(is_attached);
+        }
         async { Ok(String::new()).into() }.boxed()
     }
 }

@@ -123,6 +123,7 @@ fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String 
             _ => "requests succeed again",
         },
         _ if key == NO_HELP => "the trouble that more droplets did not help with is over",
+        _ if key.subject == Subject::Hook => "no clone is marked as unchecked",
         _ if key == MISSING_METRICS => "the metrics can be read again",
         _ if alert.sent.facts.contains(&Fact::ErroredBalancer) => "the load balancer works again",
         AlertEvent::CannotScale => "the cluster can be scaled again",

@@ -5,11 +5,13 @@ use tokio::time::Instant;
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Purpose, Situation, allows_next};
 use crate::control::scaling::{
-    Change, Kind, Occasion, Operation, OperationState, Outcome, ResponseWatch, RollingTask,
+    Change, Kind, Occasion, Operation, OperationState, Outcome, Plan, ResponseWatch, RollingTask,
 };
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, Member, Nonce, Observation, SeriesPosition,
+    UNCHECKED_TAG,
 };
+use crate::model::policy::Refusal;
 
 /// How often a step is tried if other operations keep taking the lock first.
 const MAX_ATTEMPTS: u32 = 5;
@@ -158,7 +160,7 @@ impl Driver<'_> {
         observation: &Observation,
         attempts: &mut u32,
     ) -> Result<Option<OperationState>, DriverError> {
-        let was_possible = self.is_possible(operation, observation);
+        let was_possible = self.plan_step(operation, observation).is_ok();
         let state = self.run_step(operation).await?;
         *attempts += 1;
 
@@ -171,10 +173,14 @@ impl Driver<'_> {
         Ok(None)
     }
 
-    fn is_possible(&self, operation: &Operation, observation: &Observation) -> bool {
+    pub(super) fn plan_step(
+        &self,
+        operation: &Operation,
+        observation: &Observation,
+    ) -> Result<Plan, Refusal> {
         let policy = self.controller.policy.in_force(observation);
         let situation = Situation { observation, spec: &self.controller.spec, policy: &policy };
-        situation.plan(operation).is_ok()
+        situation.plan(operation)
     }
 
     async fn run_step(&mut self, operation: &Operation) -> Result<OperationState, DriverError> {
@@ -197,8 +203,9 @@ impl Driver<'_> {
 
 /// Returns true if a new clone works. Behind a load balancer, passing `clone.check` is enough.
 fn is_proven(clone: &Member, spec: &ClusterSpec) -> bool {
+    let has_passed_hook = spec.clone.check.is_some() && !clone.droplet.has_tag(UNCHECKED_TAG);
     let needs_result =
-        if spec.has_load_balancer() { spec.clone.check.is_none() } else { spec.has_own_checks() };
+        if spec.has_load_balancer() { !has_passed_hook } else { spec.has_own_checks() };
     clone.serves() && (clone.health == Health::Healthy || !needs_result)
 }
 

@@ -34,6 +34,9 @@ pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
 /// `clone.prepare` has not succeeded on this clone yet.
 pub(crate) const UNPREPARED_TAG: &str = "dropscale:unprepared";
 
+/// This clone has joined without passing `clone.check`, which also failed for the serving droplets.
+pub(crate) const UNCHECKED_TAG: &str = "dropscale-unchecked";
+
 /// The clone of a rehearsal gets it, to measure how soon it appears.
 pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
 
@@ -199,6 +202,18 @@ const OPERATIONS: &[TagKind] = &[
                   ended](hooks.md#preparing-new-droplets)",
         end: "when the end of every run is known",
         removers: &[Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: UNCHECKED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "It has joined although `clone.check` [fails for all \
+                  droplets](hooks.md#if-the-hook-cannot-pass)",
+        end: "when a new clone passes the hook",
+        removers: &[Remover::Person],
         signs: &[],
     },
     TagKind {
@@ -631,9 +646,9 @@ const RECORDS: &[TagKind] = &[
         read: |fields| CaveatsTag::from_fields(fields).map(TagValue::Caveats),
         carrier: Carrier::Base,
         meaning: "What the result of the last release adds to its verdict: unusual server errors, \
-                  an overload (`o`), sticky sessions (`s`), unanswered requests (`u`) or a rise of \
-                  4xx (`c` and a percentage)",
-        end: "with the next release, or after 20 if it has an `o`",
+                  an overload (`o`), a hook that cannot pass (`h`), sticky sessions (`s`), \
+                  unanswered requests (`u`) or a rise of 4xx (`c` and a percentage)",
+        end: "with the next release, or after 20 if it has an `o` or an `h`",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

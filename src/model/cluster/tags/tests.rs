@@ -126,6 +126,7 @@ fn examples(prefix: &str) -> Vec<String> {
         preparation_tag(prefix, std::time::Duration::from_secs(45)),
         UNPREPARED_TAG.to_owned(),
         operation.preparing(),
+        UNCHECKED_TAG.to_owned(),
         operation.unconfirmed(),
         operation.draining(),
         operation.finishing(),
@@ -168,7 +169,7 @@ fn examples(prefix: &str) -> Vec<String> {
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         format!("dropscale-work:{prefix}:5-250:07:reboot:2-8-1-0a:9-done:7-9:web003:ci-7"),
         ReleaseRecord::implied(&release, at).tag(prefix),
-        format!("dropscale-caveats:{prefix}:7:{}:412:9000:osuc12", at.as_second()),
+        format!("dropscale-caveats:{prefix}:7:{}:412:9000:ohsuc12", at.as_second()),
         SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),
         SnapshotProof::new(DropletId(7), 2, "web-1").tag(prefix),
     ]

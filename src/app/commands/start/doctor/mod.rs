@@ -30,7 +30,7 @@ use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
     Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
     check_capacity, check_certificates, check_connections, check_health_port,
-    check_unneeded_snapshots, diagnose,
+    check_unneeded_snapshots, diagnose, try_clone_check,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -384,6 +384,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let harm = evaluation.assessment.harm;
     found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
+    found.extend(Box::pin(try_clone_check(&*session.hooks, observation, &cluster.spec)).await);
 
     checks.begin("account");
     found.extend(Box::pin(check_account(session, observation, &mut unchecked)).await);
