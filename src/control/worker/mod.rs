@@ -38,5 +38,6 @@ pub(crate) use driver::reboots::Damage;
 pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};
 pub use driver::replacement::Replacement;
+pub use driver::temporary_clone::TemporaryClone;
 pub(crate) use driver::turn::series_duration;
 pub use driver::{Driver, cancelled_by};

@@ -22,6 +22,7 @@ mod scale;
 mod series;
 mod set_aside;
 mod shutdown;
+mod temporary_clone;
 mod unconfirmed;
 mod usage;
 mod wait;

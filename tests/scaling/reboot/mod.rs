@@ -4,6 +4,7 @@ mod busy;
 mod recovery;
 pub mod room;
 mod series;
+mod temporary_clone;
 
 use std::collections::BTreeSet;
 use std::future::pending;

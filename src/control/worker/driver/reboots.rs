@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use super::temporary_clone::TemporaryClone;
 use super::{Driver, DriverError};
 use crate::control::next::Purpose;
 use crate::control::scaling::{
@@ -22,6 +23,7 @@ pub struct RebootSeries {
     /// The reboot, or the recovery before it, that has ended the series.
     pub failed: Option<OperationState>,
     pub(crate) damage: Option<Damage>,
+    pub(crate) temporary_clone: Option<TemporaryClone>,
 }
 
 /// What suggests that a reboot has broken its droplet, so that going on could break the next one.

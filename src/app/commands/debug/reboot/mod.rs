@@ -5,6 +5,7 @@ mod series;
 use clap::Args;
 
 use super::busy::{require_present, wait_for_autoscaling};
+use super::series::needs_temporary_clone;
 use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::scaling::scale::{self, CONFIRMED};
@@ -25,7 +26,7 @@ pub struct RebootArgs {
     /// Reboot all clones and then the base droplet
     #[arg(long, conflicts_with = "name")]
     all: bool,
-    /// Do not ask for confirmation. Required without a terminal
+    /// Do not ask for confirmation, and allow a temporary clone. Required without a terminal
     #[arg(short, long)]
     yes: bool,
     /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
@@ -84,6 +85,10 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
         evaluation =
             wait_for_autoscaling(evaluation, args.yes, &mut controller, session, console).await?;
         require_present(&droplet, &evaluation.observation)?;
+    }
+    // Only a series demands proof that the droplet works again, which a temporary clone's removal needs.
+    if args.yes && needs_temporary_clone(&[vec![droplet.id]], &evaluation) {
+        return Box::pin(series::run(args, evaluation, controller, session, console)).await;
     }
 
     let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else {

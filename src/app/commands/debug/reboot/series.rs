@@ -6,7 +6,9 @@ use serde_json::json;
 
 use super::RebootArgs;
 use crate::app::commands::debug::busy::wait_for_autoscaling;
-use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
+use crate::app::commands::debug::series::{
+    Offer, find_overload, limit_warning, temporary_clone_document,
+};
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::{self, CONFIRMED, Preview};
@@ -17,7 +19,9 @@ use crate::app::program::screen::{Board, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan, ServerErrors};
-use crate::control::worker::{Controller, Damage, Driver, Evaluation, RebootSeries};
+use crate::control::worker::{
+    Controller, Damage, Driver, Evaluation, RebootSeries, TemporaryClone,
+};
 use crate::model::cluster::{Droplet, Member, Message, Observation, Role, advise, short_list};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
@@ -48,15 +52,19 @@ pub async fn run(
     {
         plan.warnings.push(advise!("the series would stop at once: {}", overload));
     }
-    if offer.is_none() {
-        plan.warnings.extend(limit_warning(&batches, evaluation));
+    match &offer {
+        Some(offer) if offer.is_temporary => offer.precede(&mut plan),
+        Some(_) => {}
+        None => plan.warnings.extend(limit_warning(&batches, evaluation)),
     }
     scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);
     let preview = Preview::new(&plan, console.style);
 
     let droplets = plural(series.waiting.len(), "droplet");
-    if let Some(offer) = &offer {
+    if let Some(offer) = &offer
+        && !offer.is_temporary
+    {
         offer.confirm(&preview.text, &format!("reboot {droplets}"), console)?;
     } else {
         // A person is not asked about a series that cannot start.
@@ -83,14 +91,21 @@ pub async fn run(
     let mut operator = Operator::new(controller, session, console)?;
     let mut reboot = async |driver: &mut Driver<'_>| {
         steps::begin(&plan, &evaluation.observation, session.spec(), console);
-        driver.reboot_series(&mut series, args.method()).await
+        driver.reboot_series(&mut series, args.method()).await?;
+        Ok(series.failed.is_none())
     };
+    let mut temporary = None;
     let work = async |driver: &mut Driver<'_>| match &offer {
-        Some(offer) => offer.run_before(driver, reboot, session, console).await,
+        Some(offer) => {
+            let is_success = |is_complete: &bool| *is_complete;
+            offer.run_before(driver, reboot, is_success, &mut temporary, session, console).await
+        }
         None => reboot(driver).await,
     };
-    let failure = match operator.drive(None, "interrupted", work).await {
-        Ok(()) => failed_operation(&series, &operator),
+    let end = operator.drive(None, "interrupted", work).await;
+    series.temporary_clone = temporary;
+    let failure = match end {
+        Ok(_) => failed_operation(&series, &operator),
         Err(Failure { exit, message }) => {
             Some(SeriesFailure { exit, message: message.unwrap_or_default() })
         }
@@ -222,6 +237,7 @@ fn report(
     }
     messages.extend(describe_skipped(series).map(Message::new));
     messages.extend(errors.remark().map(|remark| Message::new(capitalize(remark))));
+    messages.extend(series.temporary_clone.as_ref().map(TemporaryClone::describe));
     if !series.waiting.is_empty() {
         let continuation = args
             .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
@@ -245,7 +261,7 @@ fn report(
         && let Some(result) = messages.first_mut()
     {
         let end = if exit == Exit::Done { StepEnd::Done } else { steps::end_of(None) };
-        if exit == Exit::Done && !series.skipped.is_empty() {
+        if exit == Exit::Done && !series.skipped.is_empty() && console.has_board() {
             console.board(|board| show_rebooted(board, &series.rebooted));
         }
         result.headline = result.headline.clone().into_sentence(Some(observation));
@@ -254,7 +270,7 @@ fn report(
     }
 
     let document = || {
-        json!({
+        let mut document = json!({
             "success": exit == Exit::Done,
             "msg": lines.join(". "),
             "server_errors": errors.word(),
@@ -262,7 +278,11 @@ fn report(
             "skipped": series.skipped.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
             "remaining": series.waiting.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
             "operations": documents::operations(&series.operations, &session.command_flags),
-        })
+        });
+        if let Some(clone) = &series.temporary_clone {
+            document["temporary_clone"] = temporary_clone_document(clone);
+        }
+        document
     };
     console
         .show(document, || lines.iter().map(|line| safe(line, console.style) + "\n").collect())?;

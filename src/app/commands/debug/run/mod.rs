@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::busy::describe_gone;
+use super::series::temporary_clone_document;
 use crate::app::commands::find::DropletChoice;
 use crate::app::commands::scaling::scale::confirm;
 use crate::app::program::console::{Console, Ink, Style};
@@ -25,7 +26,6 @@ use crate::app::program::options::interval;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
-use crate::control::scaling::ServerErrors;
 use crate::control::worker::Controller;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::model::cluster::{Droplet, Observation, ToAdvice, short_list};
@@ -58,7 +58,7 @@ pub struct RunArgs {
     /// A program and its arguments, or one quoted line for the shell
     #[arg(last = true, required = true)]
     pub command: Vec<String>,
-    /// Do not ask before running outside the cluster, and do not offer clones for --rolling
+    /// Do not ask before running outside the cluster, and let --rolling add at most a temporary clone
     #[arg(short, long)]
     pub(crate) yes: bool,
 }
@@ -138,17 +138,17 @@ pub async fn run(
     }
 
     let ssh = &subject.config().ssh;
-    let mut errors = None;
+    let mut series = None;
     let (results, failure) = if let Some((mut command, controller)) = rolling {
         check_logins(&droplets, args.timeout, ssh, console).await?;
         let end = Box::pin(roll(&mut command, controller, &droplets)).await?;
-        errors = Some(command.server_errors);
+        series = Some(command);
         end
     } else {
         (run_on_all(ssh, &droplets, &remote, console).await?, None)
     };
     let has_stopped = failure.is_some();
-    let exit = report(&droplets, &results, failure, errors.as_ref(), session, console)?;
+    let exit = report(&droplets, &results, failure, series.as_ref(), session, console)?;
 
     // Any command may have changed a droplet, but these two flags make that likely.
     let may_have_changed_files = args.rolling || args.stdin;
@@ -223,13 +223,13 @@ fn note_new_clones(
     ));
 }
 
-/// Prints the results. `failure` says why a rolling command has stopped early, and `errors` what
-/// it has seen of the responses.
+/// Prints the results. `failure` says why a rolling command has stopped early, and `series` what
+/// else it has seen and done.
 fn report(
     droplets: &[&Droplet],
     results: &[DropletResult<'_>],
     failure: Option<Failure>,
-    errors: Option<&ServerErrors>,
+    series: Option<&RollingCommand<'_>>,
     session: Option<&Session>,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -251,11 +251,18 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
-    if let Some(errors) = errors {
+    if let Some(errors) = series.map(|series| &series.server_errors) {
         document["server_errors"] = errors.word().into();
         if let Some(remark) = errors.remark() {
             let _ = writeln!(text, "{}", escape(remark));
         }
+    }
+    if let Some(clone) = series.and_then(|series| series.temporary_clone.as_ref())
+        && let Some(session) = session
+    {
+        document["temporary_clone"] = temporary_clone_document(clone);
+        let fate = session.command_flags.complete(clone.describe().to_advice());
+        let _ = writeln!(text, "{}", escape(&fate));
     }
     if let Some(why) = failure.and_then(|failure| failure.message)
         && let Some(session) = session
@@ -286,7 +293,7 @@ async fn roll<'a>(
     }
     match end {
         Ok(()) => Ok((results, None)),
-        Err(failure) if results.is_empty() => Err(failure),
+        Err(failure) if results.is_empty() && rolling.temporary_clone.is_none() => Err(failure),
         Err(failure) => Ok((results, Some(failure))),
     }
 }

@@ -17,7 +17,9 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::control::scaling::{Change, RollingTask, ServerErrors};
-use crate::control::worker::{Controller, Driver, DriverError, Evaluation, series_duration};
+use crate::control::worker::{
+    Controller, Driver, DriverError, Evaluation, TemporaryClone, series_duration,
+};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
 use crate::model::cluster::{
     Advice, Droplet, DropletId, Observation, ToAdvice, advise, format_duration,
@@ -56,8 +58,9 @@ impl Runner {
 pub struct RollingCommand<'a> {
     batches: Vec<RollingTask>,
     runner: Arc<Runner>,
-    /// The clones to add first, if a person has accepted them.
+    /// The clones to add first, if they were accepted.
     offer: Option<Offer>,
+    pub temporary_clone: Option<TemporaryClone>,
     /// What the responses have shown after the last batch.
     pub server_errors: ServerErrors,
     session: &'a Session,
@@ -91,6 +94,7 @@ impl<'a> RollingCommand<'a> {
             batches,
             runner,
             offer: None,
+            temporary_clone: None,
             server_errors: ServerErrors::default(),
             session,
             console,
@@ -110,13 +114,21 @@ impl<'a> RollingCommand<'a> {
         let is_series = count > 1;
         let time = series_duration(batches.len(), &evaluation.observation, session.spec());
         let time = format!("The series takes about {}, plus the command", format_duration(time));
-        if is_series
+        // A person who names a single droplet is offered no clone.
+        if (is_series || yes)
             && let Some(offer) =
                 Offer::find(&batches, yes, evaluation, controller, session, console).await
         {
             self.check_plans(&offer.cluster_after(&evaluation.observation, session))?;
-            let task = format!("run the command on {}", plural(count, "droplet"));
-            offer.confirm(&format!("{time}\n"), &task, console)?;
+            if offer.is_temporary {
+                for warning in offer.warnings() {
+                    self.warn(warning);
+                }
+                console.note(&time);
+            } else {
+                let task = format!("run the command on {}", plural(count, "droplet"));
+                offer.confirm(&format!("{time}\n"), &task, console)?;
+            }
             self.offer = Some(offer);
             return Ok(());
         }
@@ -188,12 +200,19 @@ impl<'a> RollingCommand<'a> {
                 Err(error) => Err(error),
             }
         };
+        let mut temporary = None;
         let work = async |driver: &mut Driver<'_>| match &self.offer {
-            Some(offer) => offer.run_before(driver, roll, self.session, self.console).await,
+            Some(offer) => {
+                let Self { session, console, .. } = *self;
+                offer
+                    .run_before(driver, roll, Option::is_none, &mut temporary, session, console)
+                    .await
+            }
             None => roll(driver).await,
         };
 
         let end = operator.drive(None, INTERRUPTED, work).await;
+        self.temporary_clone = temporary;
         self.server_errors = operator.server_errors.clone();
         let Some(problem) = end? else { return Ok(()) };
         let failure = Failure::new(operator.failure_code(), problem);
