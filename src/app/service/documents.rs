@@ -139,8 +139,8 @@ impl Round {
             }
         }
         let action = evaluation(&self.state.clusters[0])?.decision.action;
-        let status = status(config, &self.state, certificates)?;
-        Ok(self.result.document(&status, action, &ClusterFlags::for_other_machine(config)))
+        let fields = status(config, &self.state, certificates)?;
+        Ok(self.result.document(&fields, action, &ClusterFlags::for_other_machine(config)))
     }
 }
 
