@@ -226,10 +226,13 @@ async fn a_version_that_starts_to_fail_after_its_canary_is_rejected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_goes_on_unchecked() {
-    let mut bench = with_hook(1, |_, _| true);
-    bench.deploy("built").await.succeeds();
-    bench.check_with(NEVER);
+    // Once the base droplet is retired, no droplet serves the earlier version.
+    for (clones, line) in [(1, "built"), (0, "built --retire-base")] {
+        let mut bench = with_hook(clones, |_, _| true);
+        bench.deploy(line).await.succeeds();
+        bench.check_with(NEVER);
 
-    bench.deploy("--undo").await.succeeds();
-    assert_eq!((bench.versions(), unchecked(&bench).len()), (vec![OLD.to_owned()], 1));
+        bench.deploy("--undo").await.succeeds();
+        assert_eq!((bench.versions(), unchecked(&bench).len()), (vec![OLD.to_owned()], 1));
+    }
 }

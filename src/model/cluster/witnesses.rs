@@ -1,7 +1,7 @@
 //! The droplets that show whether `clone.check` can pass at all, and the clones that have joined
 //! because it cannot.
 
-use super::{ClusterSpec, Health, Member, Observation, Role, UNCHECKED_TAG};
+use super::{ClusterSpec, Health, Member, Observation, ReleaseState, Role, UNCHECKED_TAG};
 
 /// More witnesses would take longer to fail than a new clone does.
 const MAX_WITNESSES: usize = 3;
@@ -20,8 +20,14 @@ impl Observation {
             .members
             .iter()
             .filter(|member| member.is_in_rotation() && member.role != Role::Guest)
-            .filter(|member| self.image_of(member).is_none_or(|image| Some(image) == in_use))
             .collect();
+        let has_version = |it: &&Member| self.image_of(it).is_none_or(|own| Some(own) == in_use);
+        // After a finished release, only the bad version can show a rollback that the hook never passes.
+        let is_rollback = self.releasing.is_some()
+            && self.release.as_ref().is_some_and(|it| it.state == ReleaseState::Rejected);
+        if !is_rollback || witnesses.iter().any(has_version) {
+            witnesses.retain(has_version);
+        }
         witnesses.sort_by_key(|it| (it.health == Health::Unhealthy, it.droplet.created_at));
         witnesses.truncate(MAX_WITNESSES);
         witnesses
