@@ -175,6 +175,28 @@ async fn a_rollback_never_returns_a_retired_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rollback_at_the_spending_limit_names_the_retired_base_droplet_as_its_way_out() {
+    let mut bench = cluster(0, "");
+    bench.configure().max_monthly_cost = Some(12);
+    bench.deploy("built --yes").await.succeeds();
+    bench.refuses("--undo --extra", "`dropscale attach web-base`").await;
+
+    bench.run(Change::Attach(bench.look().await.base.unwrap())).await;
+    bench.deploy("--undo").await.succeeds();
+    assert_eq!(bench.versions(), [OLD]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scaling_does_not_fill_the_place_of_the_base_droplet_beside_a_canary() {
+    let mut bench = cluster(0, "");
+    bench.configure().max = 2;
+    bench.start("built --yes").await;
+    bench.serve_until(|seen| seen.serving().count() == 2).await;
+    assert!(!bench.run(Change::Up(1)).await.outcome.unwrap().is_done());
+    bench.deploy("built --yes").await.succeeds();
+}
+
+#[tokio::test(start_paused = true)]
 async fn nothing_advises_attaching_a_base_droplet_with_another_version() {
     let detached = cluster_with_detached_base().await;
     detached.deploy("built").await.succeeds();

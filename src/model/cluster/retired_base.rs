@@ -43,10 +43,17 @@ impl Observation {
     }
 
     /// The number of places below `max` that no new droplet can have. Unlike
-    /// [`Self::count_for_maximum`], it counts the base droplet and its successor as one.
+    /// [`Self::count_for_maximum`], it counts the base droplet and its successor as one, unless that is
+    /// still a canary. Autoscaling would fill the place with the old version, which then had no room for
+    /// its own successor.
     pub(crate) fn places_taken(&self) -> usize {
-        let is_place_shared = self.has_base_successor() && self.is_base_due_to_leave();
-        self.count_for_maximum() - usize::from(is_place_shared)
+        let is_canary = self.release.as_ref().is_some_and(|it| it.state == ReleaseState::Trial);
+        self.count_for_maximum() - usize::from(self.is_base_place_shared() && !is_canary)
+    }
+
+    /// Returns true if the base droplet is about to leave, and its successor exists.
+    pub(crate) fn is_base_place_shared(&self) -> bool {
+        self.has_base_successor() && self.is_base_due_to_leave()
     }
 
     pub(crate) fn has_base_successor(&self) -> bool {

@@ -135,6 +135,9 @@ fn the_plan_says_that_a_retired_base_droplet_is_billed_beyond_the_maximum() {
     site.run("deploy built --dry-run", 3).says("with --extra");
     site.run("deploy built --retire-base --dry-run", 3).says("with --extra");
     site.run("deploy built --extra --dry-run", 0).says("also beyond the maximum");
+
+    let single = Site::with_built_image(0, "max = 1");
+    single.run("deploy built --dry-run", 0).says("at most 2 droplets at once");
 }
 
 #[test]

@@ -234,7 +234,7 @@ fn surplus(adopted: &[&Droplet], observation: &Observation, max: usize) -> usize
         let will_be_clone = member.role == Role::Clone || is_adopted;
         member.role == Role::Base || (will_be_clone && member.is_in_rotation())
     });
-    managed.count().saturating_sub(max)
+    managed.count().saturating_sub(max + usize::from(observation.is_base_beside_maximum()))
 }
 
 /// Returns the unmanaged droplets that have the image or the name of a clone.
