@@ -13,9 +13,16 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
     for cluster in &before.clusters {
         for check in cluster.checks() {
             let latest = find_again(check, after).unwrap_or(check);
-            if !latest.outcome.as_ref().is_some_and(Outcome::is_done) || latest.is_unchecked() {
+            if latest.outcome.as_ref().is_some_and(Outcome::is_done) && !latest.is_unchecked() {
+                continue;
+            }
+            if matches!(check.kind, Kind::Attach | Kind::PowerOn) {
                 let advice = how_to_check().with_flags(&cluster_flag(before, cluster));
                 lines.push(advise!("Stopped waiting for {}. {}", check.names().join(", "), advice));
+            } else {
+                // Its droplet still has to be put back.
+                let shown = find_again(check, before).unwrap_or(check);
+                lines.push(describe(shown, cluster, before));
             }
         }
         let Some(operation) = cluster.running_change() else {

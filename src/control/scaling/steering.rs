@@ -12,7 +12,8 @@ pub struct Steering {
     pub(crate) resize: WaitingResize,
     pub(crate) reversible: ReversibleRemovals,
     pub(crate) urgent: UrgentChange,
-    /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
+    /// Cancelled when the operation releases the lock before its end, or opens it and needs no more
+    /// steering. The caller may wait for that.
     pub(crate) unlocked: CancellationToken,
     /// The place of the operation in its series.
     pub(crate) position: Option<SeriesPosition>,

@@ -164,7 +164,12 @@ impl Member {
     /// Returns true if an operation has to put the droplet back. This is not a stage, because the
     /// droplet keeps the tag from before it leaves until it has passed the health check again.
     pub(crate) fn is_rolling(&self) -> bool {
-        self.role != Role::Guest
-            && [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.droplet.has_tag(tag))
+        self.role != Role::Guest && self.droplet.is_rolling()
+    }
+}
+
+impl Droplet {
+    pub(crate) fn is_rolling(&self) -> bool {
+        [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.has_tag(tag))
     }
 }

@@ -34,7 +34,7 @@ pub async fn run(
     let observation = session.observer().read().await?;
     let name = &session.spec().name;
     observation.require_known_tags().map_err(Refusal::from)?;
-    let Some(lock) = observation.lock() else {
+    let Some(lock) = observation.live_locks().last() else {
         return report(&format!("{name} is not locked"), console);
     };
 
@@ -59,7 +59,7 @@ pub async fn run(
     confirm(args.yes, "Release the lock?", console)?;
 
     let after_confirmation = session.observer().read().await?;
-    if after_confirmation.lock().is_some_and(|current| current != lock) {
+    if after_confirmation.live_locks().last().is_some_and(|current| current != lock) {
         return Err(Failure::new(
             Exit::Refused,
             "the operation is still running: it has just renewed its lock",

@@ -106,6 +106,11 @@ impl Change {
         self.urgency() >= Urgency::Now
     }
 
+    /// Returns true if the command for this change waits for the lock of any operation.
+    pub(crate) fn waits_for_any_lock(&self) -> bool {
+        matches!(self, Self::Detach(_))
+    }
+
     pub(crate) fn is_rollback(&self) -> bool {
         matches!(self, Self::Deploy(deployment) if deployment.is_rollback())
     }

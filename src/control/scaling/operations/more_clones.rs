@@ -79,6 +79,8 @@ impl Run {
         resize: &Resize,
         created: &[DropletId],
     ) -> Result<Option<Batch<'_>>, OperationError> {
+        let start = self.start();
+        let _closed = start.close_lock().await?;
         let observation = self.read_with_current_limits().await?;
         if created.iter().any(|id| observation.member(*id).is_none()) {
             return Ok(None);

@@ -7,32 +7,32 @@ use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, LockWait, Situation};
 use crate::control::scaling::Change;
-use crate::model::cluster::{Member, Observation, advise, short_list};
+use crate::model::cluster::{DropletId, Member, Observation, advise, short_list};
+use crate::model::release::droplet_names;
 use crate::util::advice::dropscale;
 
 impl Driver<'_> {
     /// Runs an urgent change ahead of autoscaling. Instead of being refused, the change waits for
-    /// the lock while autoscaling adds clones. A rollback waits during any operation.
+    /// the lock while autoscaling adds clones. A rollback and `detach` wait during any operation.
     pub(super) async fn go_first(
         &mut self,
         goal: &Goal,
         change: &Change,
     ) -> Result<(), DriverError> {
         let wait = self.ask(goal, |it| LockWait::new(change, it)).await?;
-        let mut is_beside_addition = self.ask(goal, |it| it.goes_before_addition(change)).await?;
-        if is_beside_addition {
-            self.wait_for_needed_clones(goal, change).await?;
+        let is_behind_work = self.ask(goal, |it| it.waits_for_turn(change)).await?;
+        if is_behind_work {
+            self.wait_for_needed_droplets(goal, change, &wait).await?;
         }
 
-        let may_wait = is_beside_addition || change.is_rollback();
+        let may_wait = is_behind_work || change.is_rollback() || change.waits_for_any_lock();
         if !may_wait || !self.ask(goal, |it| it.is_locked_for(goal)).await? {
             self.follow(goal).await?;
             if !self.was_locked_out() {
                 return Ok(());
             }
             // Autoscaling may have started an addition after our last read.
-            is_beside_addition |= self.ask(goal, |it| it.goes_before_addition(change)).await?;
-            if !is_beside_addition && !change.is_rollback() {
+            if !may_wait && !self.ask(goal, |it| it.waits_for_turn(change)).await? {
                 return Ok(());
             }
         }
@@ -60,21 +60,21 @@ impl Driver<'_> {
         ));
     }
 
-    /// Waits for the new clones that the minimum needs. Their deadlines limit the wait.
-    async fn wait_for_needed_clones(
+    /// Waits for the new or returning droplets that the minimum needs.
+    async fn wait_for_needed_droplets(
         &mut self,
         goal: &Goal,
         change: &Change,
+        wait: &LockWait,
     ) -> Result<(), DriverError> {
         loop {
             let needed = self.ask(goal, |it| it.needed_clones(change)).await?;
-            if needed.is_empty() {
+            if needed.is_empty() || self.ask(goal, |it| wait.is_over(it)).await? {
                 return Ok(());
             }
-            self.report_once(
-                "minimum",
-                "Waiting for a new clone, because the minimum needs the droplet",
-            );
+            let awaited = self.ask(goal, |it| describe_awaited(&needed, it.observation)).await?;
+            let text = format!("Waiting for {awaited}, because the minimum needs the droplet");
+            self.report_once("minimum", text);
 
             // If the service has stopped, this command has to finish the clones.
             self.follow(&Goal::Arrival(needed)).await?;
@@ -100,7 +100,8 @@ impl Driver<'_> {
         loop {
             self.attempts.operations.clear();
             self.is_current = false;
-            self.report_once("lock", "Waiting for the running operation to step aside, or to end");
+            let text = self.ask(goal, |it| describe_wait(it.observation)).await?;
+            self.report_once("lock", text);
             if self.ask(goal, |it| it.is_locked_for(goal)).await? {
                 self.ask(goal, |it| wait.check(it)).await??;
             } else {
@@ -150,5 +151,20 @@ impl Driver<'_> {
         }
         self.attempts.operations.push(addition);
         end
+    }
+}
+
+fn describe_awaited(needed: &[DropletId], observation: &Observation) -> String {
+    if needed.iter().any(|id| observation.member(*id).is_some_and(Member::is_rolling)) {
+        return droplet_names(needed, observation);
+    }
+    "a new clone".to_owned()
+}
+
+fn describe_wait(observation: &Observation) -> String {
+    let text = "Waiting for the running operation to step aside, or to end";
+    match observation.lock().and_then(|lock| lock.host.as_ref()) {
+        Some(host) => format!("{text} (it runs on {host})"),
+        None => text.to_owned(),
     }
 }

@@ -50,6 +50,9 @@ impl Lock {
     /// several times longer than the slowest request with all its retries.
     pub const LEASE: Duration = Duration::from_secs(300);
 
+    /// How long `detach`, or an operation whose lock is open, waits for the lock of another one.
+    pub(crate) const LONGEST_WAIT: Duration = Duration::from_mins(30);
+
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Lock(lock) = Tag::of(prefix, tag)?.value { Some(lock) } else { None }

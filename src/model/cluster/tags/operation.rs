@@ -27,6 +27,9 @@ impl Nonce {
     /// The length of an operation's nonce. Those of its clones are longer.
     pub(super) const DIGITS: usize = 16;
 
+    /// Any number will do, but all versions must agree on it to show a second lock as its operation's.
+    const SECOND_LOCK_OFFSET: u64 = 1 << 31;
+
     pub fn new(number: u64) -> Self {
         Self(format!("{number:016x}"))
     }
@@ -41,6 +44,13 @@ impl Nonce {
     #[must_use]
     pub fn for_clone(&self, index: usize) -> Self {
         Self(format!("{}{index:02x}", self.0))
+    }
+
+    /// The nonce of the lock that an operation takes once its first lock has been open. It is the same
+    /// each time, so that the operation never waits for a lock of its own that it could not delete.
+    pub(crate) fn for_second_lock(&self) -> Self {
+        let number = u64::from_str_radix(&self.0, 16).unwrap_or_default();
+        Self::new(number.wrapping_add(Self::SECOND_LOCK_OFFSET))
     }
 
     /// Returns true if this is the nonce of that operation, or of one of its clones.

@@ -13,7 +13,8 @@ use crate::model::cluster::{
 };
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
-/// runs. `attach` and `power-on` also write one while they wait without the lock.
+/// runs. `attach` and `power-on` also write one while they wait without the lock. With the nonce of a
+/// lock, it marks that lock as open.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Reservation {
     pub until: Timestamp,
@@ -29,6 +30,14 @@ impl Reservation {
     pub fn new(now: Timestamp, nonce: Nonce, host: &str) -> Self {
         let until = now.checked_add(Self::LIFETIME).unwrap_or(now);
         Self { until, nonce, host: host_label(host) }
+    }
+
+    /// Parses a reservation with any clone prefix.
+    pub fn parse(tag: &str) -> Option<Self> {
+        if !tag.starts_with(RESERVATION) {
+            return None;
+        }
+        if let TagValue::Reservation(it) = Tag::parse(tag)?.value { Some(it) } else { None }
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -82,14 +91,14 @@ impl Observation {
 
     /// Returns the reservations that apply now, each with a droplet that has it.
     pub(crate) fn live_reservations(&self) -> impl Iterator<Item = (&Member, Reservation)> {
-        let tags = self.members.iter().flat_map(|member| {
-            let tags = member.droplet.tags.iter().filter(|tag| tag.starts_with(RESERVATION));
-            tags.map(move |tag| (member, tag))
+        let all = self.members.iter().flat_map(|member| {
+            member
+                .droplet
+                .tags
+                .iter()
+                .filter_map(move |tag| Some((member, Reservation::parse(tag)?)))
         });
-        tags.filter_map(|(member, tag)| match Tag::parse(tag)?.value {
-            TagValue::Reservation(it) if it.applies(self.at) => Some((member, it)),
-            _ => None,
-        })
+        all.filter(|(_, reservation)| reservation.applies(self.at))
     }
 
     /// Returns the reservation of a command that works on a clone. Until it ends, clones are only removed by name:
@@ -122,8 +131,13 @@ impl Observation {
         ))
     }
 
-    /// Returns the reservation that applies now: of several, the one that ends last.
+    /// Returns the reservation that applies now: of several, the one that ends last. One that only
+    /// opens a lock does not count.
     pub(crate) fn reservation(&self, spec: &ClusterSpec) -> Option<Reservation> {
-        self.reservations(spec).into_iter().filter(|reservation| reservation.applies(self.at)).max()
+        let opens_lock = |it: &Reservation| self.locks.iter().any(|lock| lock.nonce == it.nonce);
+        self.reservations(spec)
+            .into_iter()
+            .filter(|it| it.applies(self.at) && !opens_lock(it))
+            .max()
     }
 }

@@ -487,7 +487,8 @@ const AUTOSCALING: &[TagKind] = &[
         carrier: Carrier::BaseOrClone,
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
                   has it while `replace` replaces it, and any droplet while `attach` or \
-                  `power-on` waits for it without the lock",
+                  `power-on` waits for it without the lock. With the nonce of the lock, it \
+                  marks that as [open](operations.md#who-goes-first)",
         end: "with the series, or after 5 minutes without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

@@ -20,6 +20,14 @@ pub(crate) enum Urgency {
     Rollback,
 }
 
+impl Urgency {
+    /// Returns the least urgency for which autoscaling starts no operation. Beside an open lock, an
+    /// ordinary change could not use its turn, and would hold up growth until that lock ends.
+    pub fn before_autoscaling(is_beside_open_lock: bool) -> Self {
+        if is_beside_open_lock { Self::Now } else { Self::Next }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WaitingPerson {
     pub until: Timestamp,

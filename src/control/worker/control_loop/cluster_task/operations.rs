@@ -21,7 +21,7 @@ use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{Advice, DropletId, Member, Observation, Work};
+use crate::model::cluster::{Advice, DropletId, Lock, Member, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -94,7 +94,34 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Lets the running operation wait beside the next ones, once it has released the lock.
+    /// Runs a take-out while the loop's own operation only waits. That one remains the current
+    /// operation, because a person can still extend it or take it back.
+    pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
+        self.inbox.queue.take(Lane::Started);
+        self.log_start(operation.kind(), operation.change.droplet(), operation.reason());
+        if let Some(droplet) = operation.change.droplet() {
+            self.changes.ignore(droplet);
+        }
+
+        let runner = self.runner.fork();
+        let stopped = self.shared.stopped.clone();
+        let pause = self.state.spec.timing.step_poll;
+        let deadline = Instant::now() + Lock::LONGEST_WAIT;
+        self.beside.spawn(async move {
+            loop {
+                let (steering, report) = (Steering::default(), Arc::new(|_: &OperationState| {}));
+                let end =
+                    runner.fork().run(operation.clone(), steering, report, stopped.clone()).await;
+                // The other operation may just have ended its wait, and have closed the lock.
+                if !end.was_locked_out() || Instant::now() >= deadline {
+                    return Ok(end.state);
+                }
+                let _ = timeout(pause, stopped.cancelled()).await;
+            }
+        });
+    }
+
+    /// Lets the running operation wait beside the next ones, once it has released or opened the lock.
     pub(super) fn continue_beside(&mut self) {
         let Some(running) = self.operation.take() else { return };
         self.beside.spawn(async move { Ok(running.await?.state) });

@@ -84,7 +84,7 @@ impl ClusterTask<'_> {
         let timing = &self.state.spec.timing;
 
         let is_urgent = self.inbox.queue.get(Lane::Change).is_some_and(WaitingChange::is_urgent);
-        let interval = if (is_releasing && !is_urgent) || self.is_operation_waiting() {
+        let interval = if !is_urgent && (is_releasing || self.is_operation_waiting()) {
             timing.poll
         } else {
             let clones = self.state.running().map_or(1, |operation| operation.clones.len());

@@ -131,6 +131,9 @@ impl ClusterTask<'_> {
     pub(super) fn carry_out(&mut self, actions: impl IntoIterator<Item = Action>) {
         for action in actions {
             match action {
+                Action::Run(WaitingChange::Operation(operation)) if self.operation.is_some() => {
+                    self.start_beside_open_lock(*operation);
+                }
                 Action::Run(WaitingChange::Operation(operation)) => self.start(*operation),
                 Action::Run(WaitingChange::Replacement(it)) => self.start_replacement(it),
                 Action::Recover(recovery) => self.start(recovery),
