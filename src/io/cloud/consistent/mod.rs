@@ -88,6 +88,18 @@ impl ConsistentCloud {
         }
     }
 
+    /// Stops expecting a droplet behind a load balancer or with these tags, because another operation
+    /// is known to have taken it out.
+    pub fn forget_return(&self, id: DropletId, tags: &[&str]) {
+        self.writes().forget(|fact| match fact {
+            Fact::Tagged { id: tagged, tag, is_set: true } => {
+                *tagged == id && tags.contains(&tag.as_str())
+            }
+            Fact::Member { id: member, is_listed: true, .. } => *member == id,
+            _ => false,
+        });
+    }
+
     /// Returns the tags that were added to a droplet, and that responses have lacked ever since.
     pub fn missing_tags(&self, droplet: DropletId) -> Vec<String> {
         let tag = |fact: &Fact| match fact {

@@ -202,7 +202,11 @@ impl Writes {
 
     /// Forgets the earlier writes that `fact` replaces, because they may no longer be true.
     pub fn forget_replaced(&mut self, fact: &Fact) {
-        self.recent.retain(|write| !fact.replaces(&write.fact));
+        self.forget(|earlier| fact.replaces(earlier));
+    }
+
+    pub fn forget(&mut self, is_undone: impl Fn(&Fact) -> bool) {
+        self.recent.retain(|write| !is_undone(&write.fact));
     }
 
     /// Records a write that has succeeded, or something that a response has shown.
