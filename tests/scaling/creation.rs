@@ -64,7 +64,9 @@ async fn the_last_creation_tells_how_long_the_next_one_takes() {
             .map(|finding| finding.text().plain())
             .collect();
         assert!(
-            texts.iter().any(|text| text.ends_with(&format!("being created (5m so far{usual})"))),
+            texts
+                .iter()
+                .any(|text| text.ends_with(&format!("being created (5m 2s so far{usual})"))),
             "{texts:?}"
         );
         minutes(25).await;

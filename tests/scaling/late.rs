@@ -368,9 +368,9 @@ async fn an_api_that_is_on_time_causes_no_wait() {
     let (bench, started) = (cluster(1, "boot.shutdown = '0s'"), Instant::now());
     assert!(bench.down().await.outcome.unwrap().is_done());
     let timing = Timing::default();
-    // The first poll after the shutdown comes too early.
+    // The first poll after the shutdown comes too early. The lock is taken again after each wait.
     assert!(
-        started.elapsed() <= timing.lock_settle + timing.drain + timing.step_poll,
+        started.elapsed() <= timing.lock_settle * 3 + timing.drain + timing.step_poll,
         "{:?}",
         started.elapsed()
     );

@@ -75,7 +75,7 @@ fn try_seeds(first: u64, count: u64) {
     assert!(small_or_full(true, sum.removed_by_key > 0 && sum.taken_back > 0), "{sum:?}");
     assert!(small_or_full(true, sum.series_returned > 0 && sum.series_broken > 0), "{sum:?}");
     assert!(small_or_full(true, sum.snapshots_deleted > 0 && sum.replaced > 0), "{sum:?}");
-    assert!(small_or_full(true, sum.interrupted > 0), "{sum:?}");
+    assert!(small_or_full(true, sum.interrupted > 0 && sum.beside_open_lock > 0), "{sum:?}");
     assert!(
         small_or_full(
             true,

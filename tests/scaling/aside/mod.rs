@@ -1,6 +1,7 @@
 //! A person's change beside autoscaling's addition, with default timings.
 
 mod disturbed;
+mod open_lock;
 mod remedies;
 mod resumed;
 mod rollbacks;

@@ -7,7 +7,7 @@ use dropscale::cluster::{Lock, Metric, Nonce};
 use dropscale::control::journal::{self, Author, JournalWriter};
 use dropscale::io::hook::Processes;
 use dropscale::scaling::Deployment;
-use dropscale::scaling::{Change, Selection};
+use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use dropscale::worker::ReleaseError;
 use dropscale::worker::{ClusterSetup, Command, ConfirmedReplacement, Handle, Setup, start};
@@ -203,6 +203,12 @@ async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
     assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
 }
 
+/// Unlike `detach`, this command only waits for autoscaling's addition.
+async fn attach_by_command(bench: &Bench) -> Option<Outcome> {
+    let mut controller = bench.controller_of(PERSON);
+    Box::pin(controller.request(Change::Attach(bench.suspect()))).await?.outcome
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
     let bench = busy_cluster(3, 80.0, "").await;
@@ -216,9 +222,8 @@ async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
     }
     sleep(SECOND * 30).await;
 
-    let outcome = timeout(SECOND * 40, bench.detach_by_command()).await.unwrap();
+    let outcome = timeout(SECOND * 40, attach_by_command(&bench)).await.unwrap();
     assert_eq!(outcome, None, "the command is refused without an operation");
-    assert!(!bench.is_suspect_out());
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,11 +238,10 @@ async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing
         let person = async {
             bench.time_until(|bench| bench.tags_starting_with("dropscale:claim:") == 1).await;
             sleep(SECOND * gap_s).await;
-            bench.detach_by_command().await
+            attach_by_command(&bench).await
         };
         let (_, outcome) = tokio::join!(Box::pin(colleague.request(change.clone())), person);
         assert_eq!(outcome, None, "{change:?} after {gap_s} s");
-        assert!(!bench.is_suspect_out(), "{change:?}");
     }
 }
 

@@ -367,7 +367,8 @@ pub async fn check_recovery(
     assert_eq!(bench.droplets(), before, "{context}");
     assert!(bench.reboots().len() <= 1, "{context}");
     let is_of_base = |tag: &&String| {
-        name == "web-base" && [":claim:", "-seen:", "-work:"].iter().any(|kind| tag.contains(kind))
+        name == "web-base"
+            && [":claim:", "-series:", "-seen:", "-work:"].iter().any(|kind| tag.contains(kind))
     };
     let tags = tags.lock().unwrap();
     assert_eq!(tags.difference(&known).find(|tag| !is_of_base(tag)), None, "{context}");

@@ -80,7 +80,8 @@ async fn a_scale_up_on_another_machine_goes_before_the_next_reboot() {
     assert_eq!((end, series.rebooted.len()), (Ok(()), 3), "{series:?}");
     let requests = bench.mutations();
     let before_scale_up = requests.iter().take_while(|request| *request != "POST /v2/droplets");
-    assert_eq!(before_scale_up.filter(|request| request.ends_with("/actions")).count(), 1);
+    // It does not even wait for the first one, whose droplet is still draining.
+    assert_eq!(before_scale_up.filter(|request| request.ends_with("/actions")).count(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
-//! A person who takes a droplet out as soon as clones are on their way, and puts it back soon
-//! afterwards. Some of these commands are killed.
+//! A person who takes a droplet out as soon as clones are on their way or a lock may be open, and
+//! puts it back soon afterwards. Some of these commands are killed.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const REQUESTS: u64 = 80;
 
 impl RandomRun {
     /// Does so in every third seed, until the faults end.
-    pub(super) async fn interrupt_additions(self) {
+    pub(super) async fn interrupt_waits(self) {
         if !self.plan.seed.is_multiple_of(3) || self.plan.has_jobs() {
             return;
         }
@@ -30,7 +30,7 @@ impl RandomRun {
             if lock(&self.chaos).is_over() {
                 return;
             }
-            let Some(id) = self.choose_during_addition(&mut rng) else { continue };
+            let Some(id) = self.choose_during_wait(&mut rng) else { continue };
 
             lock(&self.checker).requested.insert(id);
             let died = lock(&self.chaos).born(caller, rng.bool().then_some(REQUESTS));
@@ -43,11 +43,12 @@ impl RandomRun {
         }
     }
 
-    fn choose_during_addition(&self, rng: &mut Rng) -> Option<u64> {
+    fn choose_during_wait(&self, rng: &mut Rng) -> Option<u64> {
         self.world.with(|world| {
             let droplets = world.droplets_tagged(&self.plan.spec.tag);
             let mut tags = droplets.iter().flat_map(|droplet| &droplet.tags);
-            tags.find(|tag| tag.starts_with("dropscale:pending:"))?;
+            let signs = ["dropscale:pending:", "dropscale-series:"];
+            tags.find(|tag| signs.iter().any(|sign| tag.starts_with(sign)))?;
             Some(rng.choice(droplets)?.id)
         })
     }

@@ -114,8 +114,10 @@ pub struct Tally {
     pub series_broken: u64,
     /// Clones that `replace` has replaced.
     pub replaced: u64,
-    /// Droplets that a person took out or put back, starting during an addition.
+    /// Droplets that a person took out or put back, starting during an addition or another wait.
     pub interrupted: u64,
+    /// Changes beside the open lock of another controller.
+    pub beside_open_lock: u64,
     /// Workers that a release removed without a successor, because it had no room.
     pub made_room: u64,
     /// Clones that people took out and then removed, while no other droplet was healthy.
@@ -158,6 +160,7 @@ impl Tally {
             series_broken: self.series_broken + other.series_broken,
             replaced: self.replaced + other.replaced,
             interrupted: self.interrupted + other.interrupted,
+            beside_open_lock: self.beside_open_lock + other.beside_open_lock,
             made_room: self.made_room + other.made_room,
             removed_last_healthy: self.removed_last_healthy + other.removed_last_healthy,
             released: self.released + other.released,
@@ -283,7 +286,7 @@ impl RandomRun {
         tokio::spawn(self.clone().reboot_droplets());
         tokio::spawn(self.clone().reboot_in_series());
         tokio::spawn(self.clone().replace_droplets());
-        tokio::spawn(self.clone().interrupt_additions());
+        tokio::spawn(self.clone().interrupt_waits());
         tokio::spawn(self.clone().meddle_with_snapshots());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().vary_jobs());

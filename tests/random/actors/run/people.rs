@@ -42,11 +42,9 @@ impl RandomRun {
         lock(&self.chaos).end(false);
         self.world.with(World::stop_faults);
         let person = self.life(self.plan.actors[0], 1);
+        let controller = person.controller(person.nonces());
         let run = async |change| {
-            person
-                .controller(person.nonces())
-                .run(Operation::requested(change), Arc::new(|_| {}), pending())
-                .await
+            controller.run(Operation::requested(change), Arc::new(|_| {}), pending()).await
         };
         run(Change::Up(1)).await;
         let clone = self.world.with(|world| {

@@ -1,10 +1,10 @@
 //! One controller operates at a time, and keeps its lock until it has looked for the droplets that
-//! it created.
+//! it created. A lock that was open permits no change, and others only do urgent work beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dropscale::cloud::Clock;
-use dropscale::cluster::Lock;
+use dropscale::cluster::{Lock, Nonce};
 use dropscale::simulator::Call;
 use jiff::Timestamp;
 
@@ -64,14 +64,54 @@ impl Checker {
     pub(super) fn follow_renewals(&mut self, now: Timestamp) {
         let locks = self.claims();
         self.operating.retain(|_, held| locks.contains(held));
-        for held in self.operating.values_mut().filter(|held| !held.is_expired(now)) {
+        self.open.retain(|held| locks.contains(held));
+        let all = self.operating.values_mut().chain(&mut self.open);
+        for held in all.filter(|held| !held.is_expired(now)) {
             if let Some(renewed) = locks.iter().filter(|claim| claim.nonce == held.nonce).max() {
                 *held = renewed.clone();
             }
         }
     }
 
-    /// A controller that changes something must hold the only valid lock.
+    /// Follows the reservations that open a lock.
+    pub(super) fn follow_openings(&mut self) {
+        let base = self.droplets.values().find(|d| d.name == self.spec.base_droplet);
+        let opened = self
+            .claims()
+            .into_iter()
+            .filter(|lock| base.is_some_and(|base| base.tags.iter().any(|tag| opens(tag, lock))));
+        let opened: Vec<Nonce> = opened.map(|lock| lock.nonce).collect();
+        self.opened.extend(opened);
+
+        let waiting = self.operating.extract_if(.., |_, held| self.opened.contains(&held.nonce));
+        self.open.extend(waiting.map(|(_, held)| held));
+    }
+
+    /// Beside the open lock of another controller, none stops a droplet or returns a rolling one.
+    pub(super) fn check_beside_open_lock(
+        &mut self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+        now: Timestamp,
+    ) -> Option<String> {
+        let is_of_other = |lock: &&Lock| caller_of(&lock.nonce) != call.caller;
+        let holder =
+            caller_of(&self.open.iter().filter(is_of_other).find(|it| !it.is_expired(now))?.nonce);
+        if !self.is_operation(call, before) {
+            return None;
+        }
+        self.tally.beside_open_lock += 1;
+
+        let is_returned = |(id, was): (&u64, &Seen)| {
+            let is_attached = self.droplets.get(id).is_some_and(|is| is.attached);
+            was.is_rebooting() && !was.attached && is_attached
+        };
+        let is_action = call.method == "POST" && call.path.ends_with("/actions");
+        (is_action || before.iter().any(is_returned))
+            .then(|| format!("{} does more than urgent work while {holder} waits", call.caller))
+    }
+
+    /// A controller that changes something must hold the only valid lock that was never open.
     pub(super) fn check_claim(&mut self, caller: u32, now: Timestamp) -> Option<String> {
         let locks = self.claims();
         let holds = |claim: &Lock| locks.contains(claim) && !claim.is_expired(now);
@@ -82,7 +122,8 @@ impl Checker {
                 claim.at
             ));
         }
-        match locks.iter().find(|claim| caller_of(&claim.nonce) == caller && holds(claim)) {
+        let mut closed = locks.iter().filter(|claim| !self.opened.contains(&claim.nonce));
+        match closed.find(|claim| caller_of(&claim.nonce) == caller && holds(claim)) {
             Some(own) => self.operating.insert(caller, own.clone()),
             None => return Some(format!("{caller} operates without a claim that holds")),
         };
@@ -116,6 +157,10 @@ impl Checker {
             *before != self.droplets
         }
     }
+}
+
+fn opens(tag: &str, lock: &Lock) -> bool {
+    tag.starts_with("dropscale-series:") && tag.contains(&format!(":{}:", lock.nonce))
 }
 
 /// Returns true if a request adds a droplet to a load balancer by its tag.

@@ -65,6 +65,10 @@ pub struct Checker {
     others: BTreeMap<u64, Seen>,
     /// The lock that each controller used.
     operating: BTreeMap<u32, Lock>,
+    /// The locks that their operations have opened, and still renew.
+    open: Vec<Lock>,
+    /// The nonces of all reservations on the base droplet so far. Their locks permit no change.
+    opened: BTreeSet<Nonce>,
     /// New droplets that the controller which created them has not seen yet.
     unasked: BTreeSet<(u32, u64)>,
     /// The droplets that have been behind the load balancer, and must return to it if nothing else
@@ -115,6 +119,8 @@ impl Checker {
             disturbed: Timestamp::UNIX_EPOCH,
             others: BTreeMap::new(),
             operating: BTreeMap::new(),
+            open: Vec::new(),
+            opened: BTreeSet::new(),
             unasked: BTreeSet::new(),
             joined: BTreeSet::new(),
             given_up: BTreeSet::new(),
@@ -217,6 +223,7 @@ impl Checker {
 
     fn check(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) {
         self.follow_renewals(now);
+        self.follow_openings();
         self.follow_drains();
         self.follow_confirmed_removals(call, before);
         let mut faults = Vec::new();
@@ -256,6 +263,7 @@ impl Checker {
         if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));
         }
+        faults.extend(self.check_beside_open_lock(call, before, now));
         faults.extend(self.check_bystanders());
         for fault in faults {
             self.fault(now, &fault);
