@@ -53,10 +53,11 @@ async fn a_long_operation_keeps_its_lock() {
     assert!(matches!(down.outcome, Some(Outcome::Done(_))), "{down:#?}");
     assert!(begun.elapsed() > Lock::LEASE * 5);
     bench.check_settled("a long drain");
-    // A renewal takes three requests, and happens at most three times while a lock is valid.
+    // A renewal takes three requests, and happens at most three times while a lock is valid. The
+    // operation also takes a lock at its start, after the drain and after the shutdown.
     let renewals =
         bench.mutations().iter().filter(|m| m.starts_with("POST /v2/tags/dropscale:claim")).count()
-            - 1;
+            - 3;
     assert!((13..=20).contains(&renewals), "{renewals}");
 }
 

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 
 use super::activity::RETURN_TIME;
 use super::{
-    Health, Lock, Member, Milestone, Nonce, Observation, ReleaseState, Reservation, Role,
-    SeriesPosition, Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult, elapsed,
-    format_duration, round_estimate, short_list,
+    Health, Lock, Member, Milestone, Nonce, Observation, REBOOTING_TAG, ReleaseState, Reservation,
+    Role, SeriesPosition, Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult,
+    elapsed, format_duration, round_estimate, short_list,
 };
 
 /// The usual durations of an operation's steps, which are used to estimate its remaining time.
@@ -345,7 +345,9 @@ impl Observation {
         let is_back = member.is_in_rotation();
         Some(match record.task {
             Task::Detach => "draining",
-            _ if is_back && member.fails_check() && !member.is_rolling() => return None,
+            _ if is_back && member.fails_check() && !member.droplet.has_tag(REBOOTING_TAG) => {
+                return None;
+            }
             Task::Reboot | Task::PowerCycle => "rebooting",
             Task::PowerOn if !member.is_active() => "booting",
             Task::Command if !is_back => "running",

@@ -166,6 +166,11 @@ impl Member {
     pub(crate) fn is_rolling(&self) -> bool {
         self.role != Role::Guest && self.droplet.is_rolling()
     }
+
+    /// Returns true if it has returned from a command, and only has its tag for the health check.
+    pub(crate) fn is_back_from_command(&self) -> bool {
+        self.is_rolling() && self.is_in_rotation() && !self.droplet.has_tag(REBOOTING_TAG)
+    }
 }
 
 impl Droplet {

@@ -312,6 +312,33 @@ async fn with_late_reads_only_a_long_wait_opens_the_lock() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn with_late_reads_a_reboot_closes_its_lock_once_at_most() {
+    let bench = calm("consistency.lag = '45s'").await;
+    assert_done(bench.request_as(COLLEAGUE, bench.change_for(Work::Reboot, BUSY)).await.as_ref());
+
+    let requests = bench.mutations();
+    let locks =
+        requests.iter().filter_map(|it| it.strip_prefix("POST /v2/tags/dropscale:claim:web:"));
+    let nonces: Vec<&str> = locks.filter_map(|fields| fields.split(':').nth(1)).collect();
+    assert!(nonces.iter().filter(|nonce| **nonce != nonces[0]).count() <= 1, "{nonces:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_step_poll_leaves_requests_during_the_health_check() {
+    let mut bench = calm("load_balancer.healthy_after = '2m'").await;
+    Arc::make_mut(&mut bench.spec).timing.step_poll = Duration::from_millis(100);
+    let count = async {
+        bench.time_until(|bench| bench.gets_requests(BUSY)).await;
+        let before = bench.calls();
+        sleep(MINUTE).await;
+        bench.calls() - before
+    };
+    let (first, requests) = bench.beside((Work::Reboot, BUSY), SECOND * 20, count).await;
+    assert_done(first.as_ref());
+    assert!(requests <= 80, "{requests}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn behind_a_closed_lock_a_detach_waits_for_half_an_hour() {
     for (minutes, is_done) in [(3, true), (32, false)] {
         let bench = calm("").await;

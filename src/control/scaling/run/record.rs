@@ -113,7 +113,9 @@ impl Run {
         }
         let is_left_out = |member: &Member| {
             let end = observation.last_work_on(member).and_then(|record| record.end);
-            member.is_rolling() && end.is_none_or(|end| end.result != WorkResult::Unchecked)
+            member.is_rolling()
+                && !member.is_back_from_command()
+                && end.is_none_or(|end| end.result != WorkResult::Unchecked)
         };
         let puts_back = droplets.iter().all(|id| observation.member(*id).is_some_and(is_left_out));
         puts_back.then_some(Task::Recover)
