@@ -132,7 +132,9 @@ impl Living {
 
     /// Nonces that contain the caller's number.
     pub(super) fn nonces(&self) -> Nonces {
-        let (caller, count) = (u64::from(self.caller), AtomicU64::new(1));
+        // A caller's next command must not repeat a nonce, because that lock may have been open.
+        let age_s = (self.run.clock.now().as_second() - super::EPOCH).unsigned_abs();
+        let (caller, count) = (u64::from(self.caller), AtomicU64::new(age_s * 1024 + 1));
         Arc::new(move || Nonce::new((caller << 32) | count.fetch_add(1, Ordering::Relaxed)))
     }
 
