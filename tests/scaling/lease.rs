@@ -119,6 +119,19 @@ fn is_locked_out(operation: &OperationState) -> bool {
     text.plain().contains("another operation is running")
 }
 
+/// A service that refreshes once a minute meets this second after each of its own locks that stays.
+#[tokio::test(start_paused = true)]
+async fn a_lock_counts_in_its_last_second_but_not_in_the_one_after_it() {
+    for (waited_ms, is_refused) in [(500, true), (1_500, false)] {
+        let bench = Bench::new(FAST);
+        let at = bench.clock.now() - Lock::LEASE + Duration::from_secs(1);
+        bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
+        sleep(Duration::from_millis(waited_ms)).await;
+        let down = bench.down().await;
+        assert_eq!(is_locked_out(&down), is_refused, "{down:#?}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_killed_controller_blocks_others_until_its_lock_expires() {
     let bench = slow(5);
