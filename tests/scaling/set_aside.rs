@@ -1,17 +1,18 @@
-//! A control loop without autoscaling, as in the interface, beside a clone that is set aside.
+//! The interface without autoscaling and `deploy`, beside a clone that is set aside.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use dropscale::cloud::Clock;
 use dropscale::cluster::Nonce;
 use dropscale::scaling::Change;
-use dropscale::simulator::{ApiError, LastingFault, World};
+use dropscale::simulator::{ApiError, LastingFault, RequestKind, World};
 use dropscale::worker::{ClusterSetup, Command, Setup};
 use tokio::time::sleep;
 
 use super::bench::{Bench, by_hand};
 use crate::driving;
-use crate::release::driver::MINUTE;
+use crate::release::driver::{MINUTE, cluster};
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_removal_is_finished_once_a_person_has_scaled() {
@@ -38,4 +39,33 @@ async fn a_failed_removal_is_finished_once_a_person_has_scaled() {
     handle.commands.send(up).await.unwrap();
     sleep(MINUTE * 6).await;
     assert_eq!(bench.names(), ["web002", "web003"]);
+}
+
+const RETRY: &str = "Resuming an earlier operation";
+
+/// Returns a cluster whose release has just started, and whose tags can no longer be deleted.
+async fn release_with_lasting_locks() -> Bench {
+    let bench = cluster(1, "");
+    bench.start("a").await;
+    let fault = LastingFault::Error(RequestKind::DeleteTag, ApiError::new(500, "Error"));
+    bench.world.with(|world| world.start_lasting_fault(fault));
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_locks_stay_deploy_leaves_the_retries_to_a_service_even_if_that_has_died() {
+    let bench = release_with_lasting_locks().await;
+    bench.tag_base(&format!("dropscale-seen:web:{}:on:1:4:server", bench.clock.now().as_second()));
+    let story = bench.deploy("a").await.says("only autoscaling retries it");
+    assert!(story.result.is_err() && !story.said.contains(RETRY), "{story:?}");
+
+    bench.world.with(World::end_lasting_faults);
+    assert!(bench.look().await.scaled_by().is_some());
+    bench.deploy("a").await.says(RETRY).succeeds();
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_service_deploy_retries_although_its_locks_stay() {
+    let bench = release_with_lasting_locks().await;
+    bench.deploy_until("a", sleep(MINUTE * 20)).await.says(RETRY);
 }

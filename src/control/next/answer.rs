@@ -68,6 +68,8 @@ pub enum BlockReason {
     NotDrained(Finding),
     /// The release is blocked, though scaling or the end of a backoff may still unblock it.
     Release(Blockage),
+    /// An expired lock has not been deleted, so a release leaves its stuck droplets to autoscaling.
+    LocksStay,
     /// A metric asks for more droplets, but the diagnosis says that they would not help.
     InVain,
     /// A series cannot take out its next droplet.
@@ -87,6 +89,10 @@ impl ToAdvice for BlockReason {
             Self::NotDrained(finding) => finding.text(),
             Self::Release(blockage) => blockage.to_advice(),
             Self::Overloaded(overload) => overload.to_advice(),
+            Self::LocksStay => {
+                "an earlier operation is stuck, and only autoscaling retries it until expired locks can be deleted"
+                    .into()
+            }
             Self::InVain => "more clones would not help".into(),
         }
     }

@@ -110,7 +110,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         }
         Goal::Roll(task) => request::roll(task, situation),
         Goal::Deploy(confirmed) => release::start(confirmed, situation),
-        Goal::Release(deployment) => release::next(deployment.as_ref(), situation),
+        Goal::Release(deployment) => release::follow(deployment.as_ref(), situation),
         Goal::IdleOrArrival if situation.observation.is_arrival_due() => {
             situation.wait_for_lock().unwrap_or(Next::Done)
         }

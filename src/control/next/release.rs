@@ -27,6 +27,19 @@ pub(super) fn start(confirmed: &ConfirmedRelease, situation: Situation<'_>) -> N
     }
 }
 
+/// Like [`next`], for a person's command or interface. Neither knows whether a scale-up is due.
+pub(super) fn follow(wanted: Option<&Deployment>, situation: Situation<'_>) -> Next {
+    match next(wanted, situation) {
+        Next::Do(due)
+            if due.step == Some(StepAction::Recover)
+                && situation.observation.leaves_retry_to_autoscaling() =>
+        {
+            Next::Blocked(BlockReason::LocksStay)
+        }
+        answer => answer,
+    }
+}
+
 pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Next {
     let Situation { observation, spec, policy } = situation;
     if let Some(wanted) = wanted

@@ -161,8 +161,9 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 fn no_lasting_fault_blocks_growth_or_goes_unreported() {
     // The sample is seed 1, which is far quicker than seed 0.
-    let seeds = (1..93).chain([0]);
-    try_seeds(sample(93, seeds).collect(), try_seed, "many_seeds_of_faults");
+    let with_release_beside_lasting_locks = [34_035];
+    let seeds = (1..93).chain([0]).chain(with_release_beside_lasting_locks);
+    try_seeds(sample(94, seeds).collect(), try_seed, "many_seeds_of_faults");
 }
 
 mod nightly {
