@@ -1,11 +1,15 @@
 //! Examples of what the service sends. `random::traffic::alerts` checks the laws on random days.
 
+use std::sync::Arc;
+
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
-use dropscale::scaling::{Change, Deployment};
+use dropscale::scaling::{Change, Deployment, Operation};
 use dropscale::simulator::Flaw;
 use tokio::time::sleep;
 
 use crate::assumptions::site::{MINUTE, Site};
+use crate::driving::Drive;
 use crate::sample::sample;
 
 const SERVING_TAG: &str = "web-serving";
@@ -111,6 +115,30 @@ async fn a_base_droplet_that_a_release_puts_back_is_only_reported_if_it_stays_un
         };
         let sent = site.serve(story).await;
         assert_eq!(events(&sent).contains(&"droplet_failing"), is_broken, "{sent:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_reboots_only_send_an_alert_if_the_droplet_stays_dead() {
+    for is_dead in sample(2, [true, false]) {
+        // Its first health check takes longer than a sample.
+        let differences =
+            "history = '0s'\nload_balancer.healthy_after = '130s'\nworkload.base = 60.0";
+        let site = Site::new(differences, "scale_up.cpu = 95\nscale_down.cpu = 1");
+        let base = id_of(&site, "web-base");
+        let script = async {
+            sleep(MINUTE * 3).await;
+            site.world.with(|world| world.set_unhealthy(base.0, is_dead));
+            for _ in 0..4 {
+                let reboot = Operation::requested(Change::Reboot(base, RebootMethod::Graceful));
+                let controller = site.controller();
+                let patience = sleep(MINUTE * if is_dead { 4 } else { 10 });
+                Box::pin(controller.run(reboot, Arc::new(|_| {}), patience)).await;
+            }
+        };
+        let sent = site.serve(script).await;
+        let expected: &[&str] = if is_dead { &["droplet_failing"] } else { &[] };
+        assert_eq!(events(&sent), expected, "{sent:?}");
     }
 }
 
