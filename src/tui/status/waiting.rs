@@ -14,7 +14,7 @@ use crate::tui::widgets::RunningOperation;
 /// Completes a sentence that begins with "Starts".
 pub fn describe_start(start: &StartTime, context: &Context) -> String {
     let timing = &context.cluster.spec.timing;
-    let running = RunningOperation::find(context);
+    let running = RunningOperation::find_with_lock(context);
     let names = |ids: &[DropletId]| match context.cluster.observation() {
         Some(observation) => droplet_names(ids, observation),
         None => String::new(),

@@ -55,6 +55,16 @@ impl<'a> RunningOperation<'a> {
         Some(Self { state, title, is_release_step, kind, elsewhere: None })
     }
 
+    /// Returns the operation that a new change has to wait for. That is never one of ours that only waits
+    /// for a health result.
+    pub fn find_with_lock(context: &Context<'a>) -> Option<Self> {
+        if context.cluster.running_change().is_some() {
+            return Self::find(context);
+        }
+        context.cluster.observation()?.lock()?;
+        Self::find_elsewhere(context)
+    }
+
     /// Returns the work of another process, or what ours only waits for.
     fn find_elsewhere(context: &Context<'a>) -> Option<Self> {
         let observation = context.cluster.observation()?;
