@@ -7,7 +7,7 @@ use super::view::Context;
 use super::widgets::RunningOperation;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::is_spare;
-use crate::control::worker::{ExpectedCluster, WaitingChange};
+use crate::control::worker::ExpectedCluster;
 use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Reservation, Role};
 use crate::model::policy::Refusal;
 use crate::model::release::lasting_rollback_command;
@@ -84,12 +84,13 @@ impl<'a> Context<'a> {
 
     /// Returns true if an operation works on a droplet, or a confirmed change is about to.
     pub(super) fn is_worked_on(&self, id: DropletId) -> bool {
-        let awaited = self.cluster.waiting_change().and_then(WaitingChange::droplet);
         if self.cluster.current_target() == Some(id) {
             return true;
         }
         let has_droplet = |it: RunningOperation| it.state.droplets().any(|other| other == id);
-        if awaited == Some(id) || RunningOperation::find(self).is_some_and(has_droplet) {
+        if self.cluster.has_waiting_change_of(id)
+            || RunningOperation::find(self).is_some_and(has_droplet)
+        {
             return true;
         }
         if self.cluster.being_replaced == Some(id) || self.may_be_worked_on_elsewhere(id) {

@@ -23,8 +23,10 @@ pub enum Command {
     /// Changes the number of droplets as soon as possible. It replaces a resize that has not
     /// started, and `None` withdraws that.
     Resize { cluster: usize, resize: Option<Resize> },
-    /// Withdraws the change that is waiting, other than a number of droplets.
+    /// Withdraws the change that is waiting, other than a number of droplets or a take-out.
     Withdraw { cluster: usize },
+    /// Withdraws the waiting take-out of this droplet.
+    WithdrawTakeOut { cluster: usize, droplet: DropletId },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
     /// Cancels the removal of these clones, which a [`Self::Resize`] has asked for. If that resize
@@ -130,6 +132,11 @@ impl WaitingChange {
 
     pub fn resize(&self) -> Option<&Resize> {
         if let Origin::Resize(resize) = &self.operation()?.origin { Some(resize) } else { None }
+    }
+
+    /// Returns the droplet, if the change takes one out of the load balancer.
+    pub fn taken_out(&self) -> Option<DropletId> {
+        if let Change::Detach(id) = self.operation()?.change { Some(id) } else { None }
     }
 
     /// Returns the release, if its snapshot has not been taken yet.

@@ -45,7 +45,7 @@ impl App {
                 vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
             KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
-            _ if shows_waiting_change(action, &context) => {
+            _ if shows_waiting_change(action, selected, &context) => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
@@ -204,8 +204,9 @@ impl App {
 }
 
 /// Returns true for a key whose change would need the place of the one that is waiting.
-fn shows_waiting_change(action: KeyAction, context: &Context) -> bool {
+fn shows_waiting_change(action: KeyAction, selected: Option<DropletId>, context: &Context) -> bool {
     let urgency = match action {
+        KeyAction::Operate(KeyOperation::Detach) if selected.is_some() => return false,
         KeyAction::Operate(_) | KeyAction::Replace | KeyAction::NewRelease => Urgency::Next,
         KeyAction::RollBack => Urgency::Rollback,
         _ => return false,

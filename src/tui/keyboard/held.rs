@@ -134,6 +134,7 @@ pub fn changes_cluster(task: &Task) -> bool {
                     | Command::Run { .. }
                     | Command::Resize { .. }
                     | Command::Withdraw { .. }
+                    | Command::WithdrawTakeOut { .. }
                     | Command::Replace { .. }
                     | Command::PutBack { .. }
                     | Command::Demo(DemoCommand::KillDroplet(_) | DemoCommand::BreakDroplet(_))

@@ -336,7 +336,15 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
     let short = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
     let mut long = short.clone();
     if !key.is_empty() {
-        long.push_span(Span::styled(format!("  {key} {effect} or withdraws it"), theme.label));
+        // On any other droplet, the key would offer another take-out.
+        let place = match last.taken_out().and_then(|id| context.current_droplet(id)) {
+            Some(droplet) => format!(" on {}", droplet.name),
+            None => String::new(),
+        };
+        long.push_span(Span::styled(
+            format!("  {key}{place} {effect} or withdraws it"),
+            theme.label,
+        ));
     }
     Some([short, long])
 }

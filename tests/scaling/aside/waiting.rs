@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use dropscale::cloud::Clock;
-use dropscale::cluster::{Lock, Metric, Nonce};
+use dropscale::cloud::{Clock, RebootMethod};
+use dropscale::cluster::{DropletId, Lock, Metric, Nonce};
 use dropscale::control::journal::{self, Author, JournalWriter};
 use dropscale::io::hook::Processes;
 use dropscale::scaling::Deployment;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use super::rollbacks::{NEW, calm};
-use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, assert_done, rush, send, state};
+use super::{BY_ID, PERSON, SECOND, SERVICE, SUSPECT, assert_done, rush, send, started, state};
 use crate::driving::Drive;
 use crate::release::driver::MINUTE;
 use crate::sample::{pairs, sample};
@@ -23,9 +23,16 @@ use crate::scaling::bench::Bench;
 use crate::scaling::reboot::room::busy_cluster;
 
 #[tokio::test(start_paused = true)]
-async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a_harder_time() {
-    let cases = [(45.0, 80.0, true), (45.0, 48.0, false), (80.0, 45.0, false)];
-    for (percent, later_percent, asks_again) in sample(3, cases) {
+async fn a_harder_time_for_the_others_is_a_new_question_for_a_reboot_but_not_for_a_take_out() {
+    let reboot: fn(DropletId) -> Change = |id| Change::Reboot(id, RebootMethod::Graceful);
+    let take_out: fn(DropletId) -> Change = Change::Detach;
+    let cases = [
+        (take_out, 45.0, 80.0, false),
+        (reboot, 45.0, 80.0, true),
+        (reboot, 45.0, 48.0, false),
+        (reboot, 80.0, 45.0, false),
+    ];
+    for (change, percent, later_percent, asks_again) in sample(4, cases) {
         let bench = rush(BY_ID).await;
         bench.set_cpu(3, percent);
         sleep(MINUTE * 10).await;
@@ -33,7 +40,9 @@ async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a
         lock();
         let laptop = bench.control_loop(PERSON, false);
         sleep(SECOND * 20).await;
-        send(&laptop, Change::Detach(bench.suspect())).await;
+        let change = change(bench.suspect());
+        let kind = change.kind().key();
+        send(&laptop, change).await;
         sleep(SECOND).await;
 
         bench.set_cpu(3, later_percent);
@@ -43,7 +52,8 @@ async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a
 
         let events = state(&laptop).events;
         let has_asked = events.iter().any(|it| it.kind.text().plain().contains("confirmed again"));
-        assert_eq!((has_asked, bench.is_suspect_out()), (asks_again, !asks_again), "{events:#?}");
+        let has_started = started(&laptop).contains(&kind);
+        assert_eq!((has_asked, has_started), (asks_again, !asks_again), "{events:#?}");
     }
 }
 
@@ -112,7 +122,8 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
         send(&laptop, Change::Detach(bench.suspect())).await;
         sleep(SECOND * 20).await;
         if is_withdrawn {
-            laptop.commands.send(Command::Withdraw { cluster: 0 }).await.unwrap();
+            let withdraw = Command::WithdrawTakeOut { cluster: 0, droplet: bench.suspect() };
+            laptop.commands.send(withdraw).await.unwrap();
             sleep(SECOND).await;
         }
         laptop.stop(SECOND * 5).await;

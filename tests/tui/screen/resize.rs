@@ -225,6 +225,14 @@ fn quitting_says_what_was_not_started() {
 }
 
 #[test]
+fn the_key_of_a_waiting_take_out_is_named_with_its_droplet() {
+    let mut screen = Screen::new(cluster(4).manual().scaling_up());
+    let_wait(&mut screen, Change::Detach(clone(1)));
+    screen.resize(140, 36);
+    screen.expect("Next: take web001 out  D on web001 shows or withdraws it");
+}
+
+#[test]
 fn quitting_asks_first_if_only_a_reboot_waits() {
     let mut screen = Screen::new(cluster(4).manual());
     let_wait(&mut screen, reboot_of(1));

@@ -94,13 +94,17 @@ fn started(cluster: &ClusterState) -> Vec<&'static str> {
 /// Returns a cluster whose lock another machine holds for another half minute.
 fn locked() -> Bench {
     let bench = cluster(2, "");
-    let at = bench.clock.now() - Lock::LEASE + SECOND * 30;
-    bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
+    lock_briefly(&bench);
     bench
 }
 
-#[tokio::test(start_paused = true)]
-async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_quitting() {
+fn lock_briefly(bench: &Bench) {
+    let at = bench.clock.now() - Lock::LEASE + SECOND * 30;
+    bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
+}
+
+/// Returns a terminal that has put web001 back, and only waits for its health check.
+async fn during_check_of_attach() -> (Bench, Terminal) {
     let mut bench = Bench::new("history = '20m'\ncluster.clones = 3");
     Arc::make_mut(&mut bench.spec).timing.metrics_step = SECOND * 120;
     bench.configure().max = 6;
@@ -113,6 +117,12 @@ async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_
     terminal.until(|cluster| phase(cluster) == Some(Phase::Health)).await;
     sleep(SECOND * 3).await;
     terminal.draw();
+    (bench, terminal)
+}
+
+#[tokio::test(start_paused = true)]
+async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_quitting() {
+    let (_bench, mut terminal) = during_check_of_attach().await;
     assert!(terminal.cluster().is_operating());
     assert_eq!(terminal.screen.keys("q"), [Task::Quit]);
 
@@ -405,22 +415,89 @@ async fn a_release_behind_a_reboot_replaces_that_clone_and_starts_its_snapshot_n
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_follows_the_addition_that_its_dialog_has_advised() {
-    let bench = busy_cluster(true).await;
-    let at = bench.clock.now() - Lock::LEASE + SECOND * 30;
-    bench.tag_base(&Lock::new(at, Nonce::new(7)).tag("web"));
-    let mut terminal = Terminal::open(&bench).await;
-    terminal.ask_for("detach web001");
-    terminal.screen.expect("To add a droplet first, press u");
+async fn a_take_out_only_follows_an_addition_that_the_minimum_needs() {
+    let cases = [
+        (3, "This starts before the change that is waiting: add 2 droplets.", ["detach", "up"]),
+        (4, "Starts after the change that is waiting: add 2 droplets.", ["up", "detach"]),
+    ];
+    for (min, text, order) in cases {
+        let mut bench = busy_cluster(true).await;
+        bench.configure().min = min;
+        lock_briefly(&bench);
+        let mut terminal = Terminal::open(&bench).await;
+        terminal.keys("uuy").await;
+        terminal.ask_for("detach web001");
+        terminal.screen.expect(text);
+        terminal.keys("y").await;
 
-    terminal.keys("nuuy").await;
-    terminal.ask_for("detach web001");
-    terminal.screen.expect("Starts after the change that is waiting: add 2 droplets.");
-    terminal.screen.expect_absent("would be overloaded");
+        terminal.until(|cluster| started(cluster).len() == 2).await;
+        assert_eq!(started(&terminal.cluster()), order);
+    }
+}
+
+/// Returns a terminal in which a reboot of web003 waits for the lock.
+async fn with_waiting_reboot() -> (Bench, Terminal) {
+    let bench = cluster(3, "");
+    lock_briefly(&bench);
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("reboot web003");
     terminal.keys("y").await;
+    (bench, terminal)
+}
+
+#[tokio::test(start_paused = true)]
+async fn take_outs_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing() {
+    let (_bench, mut terminal) = with_waiting_reboot().await;
+    terminal.keys("jjD").await;
+    terminal.screen.expect("This starts before the change that is waiting: reboot web003.");
+    terminal.keys("y").await;
+    terminal.ask_for("detach web001");
+    terminal.screen.expect("Starts after the change that is waiting: take web002 out.");
+    terminal.keys("y").await;
+    terminal.screen.expect("Next: take web002 out, then take web001 out, then reboot web003");
 
     terminal.until(|cluster| started(cluster).len() == 2).await;
-    assert_eq!(started(&terminal.cluster()), ["up", "detach"]);
+    assert_eq!(started(&terminal.cluster()), ["detach", "detach"]);
+    terminal.screen.expect("Next: reboot web003");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_cancels_the_waiting_reboot_of_its_own_droplet() {
+    let (_bench, mut terminal) = with_waiting_reboot().await;
+    terminal.ask_for("detach web003");
+    terminal.screen.expect("This cancels the change that is waiting: reboot web003.");
+    terminal.keys("y").await;
+    terminal.screen.expect("Next: take web003 out");
+
+    terminal.until(|cluster| !cluster.has_waiting_change()).await;
+    assert_eq!(started(&terminal.cluster()), ["detach"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_take_out_is_withdrawn_alone() {
+    let (_bench, mut terminal) = with_waiting_reboot().await;
+    terminal.keys("jDy").await;
+    terminal.keys("D").await;
+    terminal.screen.expect("You have confirmed this already: take web001 out.");
+    terminal.keys("w").await;
+
+    terminal.until(|cluster| !started(cluster).is_empty()).await;
+    assert_eq!(started(&terminal.cluster()), ["reboot"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dialog_names_the_holder_of_the_lock_and_not_an_open_check() {
+    let (bench, mut terminal) = during_check_of_attach().await;
+    let reboot = Change::Reboot(bench.look().await.members[2].droplet.id, RebootMethod::Graceful);
+    let person = async {
+        terminal.until(|it| it.observation().unwrap().unfinished().next().is_some()).await;
+        terminal.ask_for("reboot web003");
+        terminal.screen.expect("Starts after web002 has been rebooted");
+    };
+    tokio::select! {
+        end = bench.run(reboot) => panic!("{end:?}"),
+        () = person => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]

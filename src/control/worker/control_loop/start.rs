@@ -378,6 +378,7 @@ fn recipients<'a>(
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }
         | Command::Withdraw { cluster }
+        | Command::WithdrawTakeOut { cluster, .. }
         | Command::Replace { cluster, .. }
         | Command::PutBack { cluster, .. }
         | Command::Range { cluster, .. }

@@ -188,9 +188,18 @@ impl ClusterState {
         self.workload.queue.changes().next().is_some()
     }
 
-    /// Returns the confirmed change that waits for its turn, unless that is a number of droplets.
+    /// Returns the last confirmed change that waits for its turn, apart from a number of droplets.
     pub(crate) fn waiting_change(&self) -> Option<&WaitingChange> {
-        self.workload.queue.get(Lane::Change)
+        self.workload.queue.others().next_back().map(|entry| &entry.change)
+    }
+
+    pub(crate) fn waiting_take_out(&self, id: DropletId) -> Option<&WaitingChange> {
+        self.workload.queue.take_out_of(id).map(|entry| &entry.change)
+    }
+
+    /// Returns true if a change of this droplet waits, other than its removal.
+    pub(crate) fn has_waiting_change_of(&self, id: DropletId) -> bool {
+        self.workload.queue.others().any(|entry| entry.change.droplet() == Some(id))
     }
 
     /// Returns what the operations will do that are confirmed, and have not started yet.

@@ -85,15 +85,23 @@ impl Question {
         matches!(self, Self::InterruptJobs(_) | Self::RemoveWorkers(_) | Self::EndProtection(_))
     }
 
-    /// Returns true if a waiting change blocks this question. A rollback replaces that change.
-    fn needs_queue(&self) -> bool {
+    /// Returns the waiting change that blocks this question. A rollback replaces such a change, and
+    /// every droplet has room for one take-out.
+    fn blocked_by<'a>(&self, context: &Context<'a>) -> Option<&'a WaitingChange> {
+        let cluster = context.cluster;
         match self {
-            Self::Operate(change) | Self::InterruptJobs(change) => {
-                let is_rollback = change.kind() == Kind::Deploy && change.is_urgent();
-                !change.kind().needs_no_lock() && !is_rollback
+            Self::Operate(Change::Detach(id)) => cluster.waiting_take_out(*id),
+            Self::Operate(change) | Self::InterruptJobs(change)
+                if change.kind().needs_no_lock() || change.is_rollback() =>
+            {
+                None
             }
-            Self::Replace(_) | Self::EndProtection(_) | Self::Withdraw => true,
-            Self::RemoveWorkers(_) | Self::PutBack(_) | Self::Quit => false,
+            Self::Operate(_)
+            | Self::InterruptJobs(_)
+            | Self::Replace(_)
+            | Self::EndProtection(_)
+            | Self::Withdraw => cluster.waiting_change(),
+            Self::RemoveWorkers(_) | Self::PutBack(_) | Self::Quit => None,
         }
     }
 }
@@ -210,8 +218,8 @@ pub(super) fn confirm_change(change: Change) -> Effect {
 pub struct Confirm {
     question: Question,
     is_accept_selected: bool,
-    /// Whether the last frame showed the waiting change instead of the question.
-    shows_waiting_change: bool,
+    /// The waiting change that the last frame showed instead of the question.
+    shown_change: Option<WaitingChange>,
     scroll: u16,
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
@@ -225,7 +233,7 @@ impl Confirm {
         Self {
             question,
             is_accept_selected: false,
-            shows_waiting_change: false,
+            shown_change: None,
             scroll: 0,
             drawn: None,
             changed_at: None,
@@ -239,10 +247,8 @@ impl Confirm {
     }
 
     fn describe_effect(&self, context: &Context) -> Dialog {
-        if self.question.needs_queue()
-            && let Some(dialog) = explain_waiting(context)
-        {
-            return dialog;
+        if let Some(change) = self.question.blocked_by(context) {
+            return explain_waiting(change, context);
         }
 
         let mut dialog = match &self.question {
@@ -321,7 +327,7 @@ impl View for Confirm {
     /// Lets the dialog accept keys such as the one that opened it, so a double press is not text.
     fn borrowed_keys(&self) -> &'static [KeyAction] {
         match self.question {
-            _ if self.shows_waiting_change => &[KeyAction::Withdraw],
+            _ if self.shown_change.is_some() => &[KeyAction::Withdraw],
             Question::PutBack(_) | Question::Operate(Change::Attach(_)) => {
                 &[KeyAction::Operate(KeyOperation::Attach)]
             }
@@ -346,7 +352,11 @@ impl View for Confirm {
             KeyAction::Open | KeyAction::Back => self.cancel(),
             KeyAction::Withdraw => {
                 let cluster = context.settings.cluster;
-                vec![Effect::Close, Command::Withdraw { cluster }.into()]
+                let withdraw = match self.shown_change.as_ref().and_then(WaitingChange::taken_out) {
+                    Some(droplet) => Command::WithdrawTakeOut { cluster, droplet },
+                    None => Command::Withdraw { cluster },
+                };
+                vec![Effect::Close, withdraw.into()]
             }
             KeyAction::SwitchButton => {
                 self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();
@@ -367,8 +377,7 @@ impl View for Confirm {
             self.is_accept_selected = false;
         }
 
-        self.shows_waiting_change =
-            self.question.needs_queue() && context.cluster.waiting_change().is_some();
+        self.shown_change = self.question.blocked_by(context).cloned();
 
         let lines = dialog.lines(context);
         let full_width = if dialog.requests.is_empty() { WIDTH } else { WIDTH_WITH_REQUESTS };

@@ -52,9 +52,8 @@ fn start_line(change: &WaitingChange, context: &Context) -> String {
     format!("Starts {}.", describe_start(&context.cluster.start_time(change), context))
 }
 
-/// Shows the change that is waiting, because there is only room for one.
-pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
-    let change = context.cluster.waiting_change()?;
+/// Shows the waiting change that leaves no room for another.
+pub(super) fn explain_waiting(change: &WaitingChange, context: &Context) -> Dialog {
     let name = name_change(change, context);
     let mut lines =
         vec![format!("You have confirmed this already: {name}."), start_line(change, context)];
@@ -63,7 +62,7 @@ pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
     if !key.is_empty() {
         lines.push(format!("Press `{key}` to withdraw it."));
     }
-    Some(Dialog::explaining("A change is waiting", lines.join("\n\n")))
+    Dialog::explaining("A change is waiting", lines.join("\n\n"))
 }
 
 pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {

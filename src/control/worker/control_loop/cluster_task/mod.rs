@@ -274,6 +274,7 @@ impl<'a> ClusterTask<'a> {
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
             Command::Resize { resize: None, .. } => self.withdraw(Lane::Resize),
             Command::Withdraw { .. } => self.withdraw(Lane::Change),
+            Command::WithdrawTakeOut { droplet, .. } => self.withdraw_take_out(droplet),
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
@@ -501,8 +502,9 @@ impl<'a> ClusterTask<'a> {
             controller.start_drains(observation);
         }
 
-        self.start_due(Lane::Change);
-        self.start_due(Lane::Resize);
+        for lane in self.inbox.queue.lanes_in_turn() {
+            self.start_due(lane);
+        }
         let is_waiting = self.inbox.queue.delays_autoscaling();
         let is_person_next =
             (is_waiting && self.is_observation_outdated()) || self.has_head_start();

@@ -407,7 +407,7 @@ impl ClusterTask<'_> {
 
         // After a refresh, a refused operation would immediately be started again.
         let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
-        let is_person_waiting = had_resize || self.inbox.queue.get(Lane::Change).is_some();
+        let is_person_waiting = had_resize || self.inbox.queue.others().next().is_some();
         if !was_refused || (is_person_waiting && !end.was_locked_out()) {
             self.must_refresh = true;
         }

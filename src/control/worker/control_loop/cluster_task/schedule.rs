@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::queue::Lane;
 use super::{ClusterJob, ClusterTask};
-use crate::control::worker::command::WaitingChange;
 use crate::model::cluster::{Observation, Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
@@ -83,7 +81,7 @@ impl ClusterTask<'_> {
             self.state.observation().is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
-        let is_urgent = self.inbox.queue.get(Lane::Change).is_some_and(WaitingChange::is_urgent);
+        let is_urgent = self.inbox.queue.others().any(|entry| entry.change.is_urgent());
         let interval = if !is_urgent && (is_releasing || self.is_operation_waiting()) {
             timing.poll
         } else {

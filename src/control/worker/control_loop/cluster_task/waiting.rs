@@ -64,6 +64,13 @@ impl ClusterTask<'_> {
         self.carry_out(action);
     }
 
+    pub(super) fn withdraw_take_out(&mut self, id: DropletId) {
+        match self.inbox.queue.take_out_of(id).map(|entry| entry.lane) {
+            Some(lane) => self.withdraw(lane),
+            None => self.log(too_late()),
+        }
+    }
+
     pub(super) fn give_up_queue(&mut self, why: Cancellation) {
         let actions = self.inbox.queue.give_up(why);
         self.carry_out(actions);
@@ -219,18 +226,26 @@ impl ClusterTask<'_> {
         self.inbox.head_start_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Returns the new clones without which the minimum refuses the waiting change.
+    /// Returns the new clones without which the minimum refuses a waiting change.
     pub(super) fn needed_clones(&self) -> Vec<DropletId> {
-        match self.inbox.queue.get(Lane::Change).and_then(|it| self.state.wait_for_clones(it)) {
-            Some(StartTime::AfterAddition(clones)) => clones,
-            _ => Vec::new(),
+        for entry in self.inbox.queue.others() {
+            if let Some(StartTime::AfterAddition(clones)) =
+                self.state.wait_for_clones(&entry.change)
+            {
+                return clones;
+            }
         }
+        Vec::new()
     }
 
     /// Returns what the dialog would warn of now. A refusal is left to the operation.
     fn warnings(&self, change: &WaitingChange) -> Option<Warnings> {
         // Each step of a release checks the cluster itself, and so does a resize.
         if change.kind().whole() == Kind::Deploy || !change.may_wait() {
+            return None;
+        }
+        // The droplet may be failing its requests, and no warning is worth the time for a question.
+        if change.taken_out().is_some() {
             return None;
         }
         let at_start = ClusterAtStart::new(&self.state, change)?;
@@ -249,10 +264,7 @@ impl ClusterTask<'_> {
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.inbox.queue;
         let needs_lock = queue.needs_lock();
-        let urgency = match queue.get(Lane::Change) {
-            Some(change) if needs_lock => change.urgency(),
-            _ => Urgency::Next,
-        };
+        let urgency = queue.urgency();
         self.controls.steering.urgent.set(urgency);
 
         let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;

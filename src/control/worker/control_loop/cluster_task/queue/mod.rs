@@ -3,8 +3,10 @@
 //! Whether a change has to wait at all is a question for `start_time`.
 //!
 //! Each [`Lane`] has at most one entry, so a number of droplets and another change wait side by side.
+//! Every take-out (`D`) has a lane of its own. It follows the rules for another change, but goes before
+//! that change, and only supersedes one for the same droplet.
 //!
-//! | what happens | a number of droplets (`u`, `d`) | another change (such as `D`) | a release that needs a snapshot |
+//! | what happens | a number of droplets (`u`, `d`) | another change (such as `b`) | a release that needs a snapshot |
 //! |---|---|---|---|
 //! | It is confirmed | Adjusts the number that waits. | Starts if nothing is in its way. Otherwise it waits, and supersedes the change that waits. | Waits for its snapshot, and supersedes any release that waits. |
 //! | Any other release is confirmed | | | Is superseded. |
@@ -29,16 +31,18 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::control::scaling::{Kind, Operation, Resize};
+use crate::control::scaling::{Deployment, Kind, Operation, Resize};
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::start_time::StartTime;
 use crate::control::worker::controller::runner::Cancellation;
-use crate::model::cluster::Urgency;
+use crate::model::cluster::{DropletId, Urgency};
 use crate::model::policy::Warnings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
     Resize,
+    /// The take-outs are numbered in the order of their confirmation.
+    TakeOut(u64),
     Change,
     Snapshot,
     /// A change other than a resize, whose operation or recovery is running.
@@ -66,6 +70,16 @@ pub struct Entry {
     /// The warnings that the plan had when it was confirmed.
     pub accepted: Warnings,
     waits_for: Wait,
+    /// The lane in which it waits, and to which it returns if it loses the lock.
+    pub lane: Lane,
+    /// Whether it was confirmed after the addition that waits, and yields to it.
+    follows_addition: bool,
+}
+
+impl Entry {
+    fn is_due(&self) -> bool {
+        matches!(self.waits_for, Wait::Turn | Wait::TurnAfterRecovery)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -86,8 +100,8 @@ pub struct Queue {
     entries: BTreeMap<Lane, Entry>,
     /// Whether the last operation was that of a change, and has lost the lock to another machine.
     pub was_locked_out: bool,
-    /// Whether the change that waits was confirmed after the addition that waits, and yields to it.
-    is_addition_first: bool,
+    /// How many take-outs have been confirmed.
+    take_outs: u64,
 }
 
 impl Queue {
@@ -105,9 +119,8 @@ impl Queue {
                 self.start_now(change, accepted, Some(first.clone()))
             }
             StartTime::AfterChange(earlier) if self.addition() == Some(earlier) => {
-                let actions = self.wait(change, accepted);
-                self.is_addition_first = true;
-                actions
+                let entry = self.new_entry(change, accepted);
+                self.insert(Entry { follows_addition: true, ..entry })
             }
             _ => self.wait(change, accepted),
         }
@@ -115,25 +128,41 @@ impl Queue {
 
     /// Lets a confirmed change wait.
     pub fn wait(&mut self, change: WaitingChange, accepted: Warnings) -> Vec<Action> {
-        let mut actions = self.supersede_releases(&change);
-        let (lane, waits_for) = match change.awaited_snapshot() {
-            // Such a rollback only cancels the release that waits for this snapshot.
-            Some(deployment) if deployment.is_rollback() => return actions,
-            Some(_) => (Lane::Snapshot, Wait::Snapshot),
-            None if change.resize().is_some() => (Lane::Resize, Wait::Turn),
-            None => (Lane::Change, Wait::Turn),
-        };
+        let entry = self.new_entry(change, accepted);
+        self.insert(entry)
+    }
 
-        match lane {
-            Lane::Change => self.is_addition_first = self.addition_ahead_of(&change).is_some(),
-            // An addition keeps its place while it is only adjusted.
-            Lane::Resize => self.is_addition_first &= self.addition().is_some(),
-            Lane::Snapshot | Lane::Started => {}
+    fn new_entry(&mut self, change: WaitingChange, accepted: Warnings) -> Entry {
+        let (lane, waits_for) = if change.awaited_snapshot().is_some() {
+            (Lane::Snapshot, Wait::Snapshot)
+        } else if change.resize().is_some() {
+            (Lane::Resize, Wait::Turn)
+        } else if change.taken_out().is_some() {
+            self.take_outs += 1;
+            (Lane::TakeOut(self.take_outs), Wait::Turn)
+        } else {
+            (Lane::Change, Wait::Turn)
+        };
+        let follows_addition = lane == Lane::Change && self.addition_ahead_of(&change).is_some();
+        Entry { change, accepted, waits_for, lane, follows_addition }
+    }
+
+    fn insert(&mut self, entry: Entry) -> Vec<Action> {
+        let mut actions = self.supersede(&entry.change);
+        // Such a rollback only cancels the release that waits for this snapshot.
+        if entry.change.awaited_snapshot().is_some_and(Deployment::is_rollback) {
+            return actions;
         }
-        if lane != Lane::Resize {
-            actions.extend(self.cancel(lane, Cancellation::Superseded));
+
+        if entry.lane != Lane::Resize {
+            actions.extend(self.cancel(entry.lane, Cancellation::Superseded));
+        } else if self.addition().is_none() {
+            // Only an addition that is adjusted keeps its place.
+            for earlier in self.entries.values_mut() {
+                earlier.follows_addition = false;
+            }
         }
-        self.entries.insert(lane, Entry { change, accepted, waits_for });
+        self.entries.insert(entry.lane, entry);
         actions
     }
 
@@ -144,8 +173,9 @@ impl Queue {
         accepted: Warnings,
         recovery: Option<Operation>,
     ) -> Vec<Action> {
-        let mut actions = self.supersede_releases(&change);
-        actions.push(self.start(Entry { change, accepted, waits_for: Wait::Turn }, recovery));
+        let mut actions = self.supersede(&change);
+        let entry = self.new_entry(change, accepted);
+        actions.push(self.start(entry, recovery));
         actions
     }
 
@@ -169,6 +199,19 @@ impl Queue {
             self.entries.insert(lane, Entry { waits_for, ..entry });
         }
         action
+    }
+
+    /// Cancels the waiting changes that a new one contradicts or repeats.
+    fn supersede(&mut self, new: &WaitingChange) -> Vec<Action> {
+        let Some(id) = new.taken_out() else { return self.supersede_releases(new) };
+        let of_droplet = self.others().filter(|entry| entry.change.droplet() == Some(id));
+        let lanes: Vec<Lane> = of_droplet.map(|entry| entry.lane).collect();
+
+        let mut actions = Vec::new();
+        for lane in lanes {
+            actions.extend(self.cancel(lane, Cancellation::Superseded));
+        }
+        actions
     }
 
     fn supersede_releases(&mut self, new: &WaitingChange) -> Vec<Action> {
@@ -245,11 +288,12 @@ impl Queue {
         let loser = started.filter(|it| was_locked_out && it.change.may_wait());
         self.was_locked_out = loser.is_some();
         let entry = loser?;
-        if self.entries.contains_key(&Lane::Change) {
+        let is_taken_out = entry.change.droplet().and_then(|id| self.take_out_of(id)).is_some();
+        if is_taken_out || self.entries.contains_key(&entry.lane) {
             return Some(Action::Cancel(entry.change, Cancellation::Superseded));
         }
-        self.is_addition_first = false;
-        self.entries.insert(Lane::Change, Entry { waits_for: Wait::Turn, ..entry });
+        self.entries
+            .insert(entry.lane, Entry { waits_for: Wait::Turn, follows_addition: false, ..entry });
         None
     }
 
@@ -261,13 +305,14 @@ impl Queue {
 
     /// Cancels whatever does not survive an exit, a crash or a new configuration.
     pub fn give_up(&mut self, why: Cancellation) -> Vec<Action> {
-        let lanes: &[Lane] = match why {
-            Cancellation::Reconfigured => &[Lane::Snapshot],
-            Cancellation::Crash => &[Lane::Started, Lane::Snapshot, Lane::Resize],
-            Cancellation::CrashedOperation => &[Lane::Resize, Lane::Change, Lane::Started],
-            _ => &[Lane::Resize, Lane::Change, Lane::Started, Lane::Snapshot],
+        let is_lost = |lane: &Lane| match why {
+            Cancellation::Reconfigured => *lane == Lane::Snapshot,
+            Cancellation::Crash => !matches!(lane, Lane::TakeOut(_) | Lane::Change),
+            Cancellation::CrashedOperation => *lane != Lane::Snapshot,
+            _ => true,
         };
-        let actions = lanes.iter().filter_map(|lane| self.cancel(*lane, why)).collect();
+        let lanes: Vec<Lane> = self.entries.keys().copied().filter(is_lost).collect();
+        let actions = lanes.into_iter().filter_map(|lane| self.cancel(lane, why)).collect();
         // An operation that is still running can no longer report its end to this task.
         self.entries.remove(&Lane::Started);
         actions
@@ -283,8 +328,21 @@ impl Queue {
 
     /// Returns the entry of a lane if it can start as soon as the cluster is free.
     pub fn due(&self, lane: Lane) -> Option<&Entry> {
-        let entry = self.entries.get(&lane)?;
-        matches!(entry.waits_for, Wait::Turn | Wait::TurnAfterRecovery).then_some(entry)
+        self.entries.get(&lane).filter(|entry| entry.is_due())
+    }
+
+    /// Returns the take-outs in their order, and then the other change that is no number of droplets.
+    pub fn others(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.entries.range(Lane::TakeOut(0)..=Lane::Change).map(|(_, entry)| entry)
+    }
+
+    /// Returns the lanes whose changes may start next, in the order in which to try them.
+    pub fn lanes_in_turn(&self) -> Vec<Lane> {
+        self.others().map(|entry| entry.lane).chain([Lane::Resize]).collect()
+    }
+
+    pub fn take_out_of(&self, id: DropletId) -> Option<&Entry> {
+        self.others().find(|entry| entry.change.taken_out() == Some(id))
     }
 
     /// Returns the waiting change that starts before this one, which may be waiting itself.
@@ -292,16 +350,20 @@ impl Queue {
         if let Some(started) = self.get(Lane::Started) {
             return Some(started);
         }
+        let yields = |entry: &Entry| entry.follows_addition && self.addition().is_some();
         if let Some(resize) = change.resize() {
-            if resize.is_addition() && self.is_addition_first && self.addition().is_some() {
-                return None;
-            }
-            return self.due(Lane::Change).map(|entry| &entry.change);
+            let is_first = |it: &&Entry| it.is_due() && !(resize.is_addition() && yields(it));
+            return self.others().rfind(is_first).map(|entry| &entry.change);
         }
-        if self.get(Lane::Change) == Some(change) {
-            return if self.is_addition_first { self.addition() } else { None };
+
+        match self.others().find(|entry| entry.change == *change) {
+            Some(own) if yields(own) => return self.addition(),
+            None if self.addition_ahead_of(change).is_some() => return self.addition(),
+            _ => {}
         }
-        self.addition_ahead_of(change)
+        let earlier = self.others().take_while(|entry| entry.change != *change);
+        let take_outs = earlier.filter(|it| it.lane != Lane::Change && it.is_due() && !yields(it));
+        take_outs.last().map(|entry| &entry.change)
     }
 
     /// Returns the waiting addition, if a new change yields to it. The addition may be meant to make
@@ -316,8 +378,8 @@ impl Queue {
 
     /// Returns the changes that another one can still overtake.
     pub fn in_turn(&self) -> impl Iterator<Item = &WaitingChange> {
-        let entries = [Lane::Change, Lane::Resize].map(|lane| self.entries.get(&lane));
-        entries.into_iter().flatten().filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
+        let entries = self.others().chain(self.entries.get(&Lane::Resize));
+        entries.filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
     }
 
     /// Returns all changes that wait, starting with the number of droplets.
@@ -329,7 +391,13 @@ impl Queue {
     /// not hold up the operation that adds it.
     pub fn needs_lock(&self) -> bool {
         let resize = self.entries.get(&Lane::Resize);
-        self.due(Lane::Change).is_some() || resize.is_some_and(|it| it.waits_for != Wait::Clones)
+        self.others().any(Entry::is_due) || resize.is_some_and(|it| it.waits_for != Wait::Clones)
+    }
+
+    /// Returns the highest urgency of the changes that wait for nothing but the lock.
+    pub fn urgency(&self) -> Urgency {
+        let due = self.others().filter(|entry| entry.is_due());
+        due.map(|entry| entry.change.urgency()).max().unwrap_or_default()
     }
 
     /// Returns true while a change has started that would wait again if it lost the lock.

@@ -11,6 +11,7 @@ use crate::model::release::{Deployment, NOT_TAKEN};
 enum Event {
     ConfirmResize,
     ConfirmChange,
+    ConfirmTakeOut,
     ConfirmRelease,
     ConfirmReleaseWithSnapshot,
     Withdraw(Lane),
@@ -28,9 +29,10 @@ enum Event {
     GiveUp(Cancellation),
 }
 
-const EVENTS: [Event; 17] = [
+const EVENTS: [Event; 18] = [
     Event::ConfirmResize,
     Event::ConfirmChange,
+    Event::ConfirmTakeOut,
     Event::ConfirmRelease,
     Event::ConfirmReleaseWithSnapshot,
     Event::Withdraw(Lane::Resize),
@@ -69,7 +71,7 @@ struct World {
 fn number_of(change: &WaitingChange) -> u64 {
     match &change.operation().unwrap().change {
         Change::Up(count) => *count as u64,
-        Change::Detach(id) => id.0,
+        Change::Attach(id) | Change::Detach(id) => id.0,
         Change::Deploy(deployment) => deployment.snapshot.parse().unwrap(),
         other => panic!("{other:?}"),
     }
@@ -143,7 +145,7 @@ impl World {
 
     fn refresh(&mut self, needs_recovery: bool) {
         self.queue.review(|_| self.awaits_clones);
-        for lane in [Lane::Change, Lane::Resize] {
+        for lane in self.queue.lanes_in_turn() {
             if self.running == Running::Nothing && self.queue.due(lane).is_some() {
                 assert!(self.queue.delays_autoscaling(), "law 3, with outdated data");
                 let recovery = needs_recovery.then(|| Operation::requested(Change::Recover));
@@ -206,8 +208,14 @@ impl World {
                 assert_eq!(self.queue.wait(resize.operation().into(), Warnings::default()), []);
             }
             Event::ConfirmChange => {
+                let change = Change::Attach(DropletId(self.confirm(false)));
+                self.request(Operation::requested(change).into());
+            }
+            Event::ConfirmTakeOut => {
+                let open_before = self.open.len();
                 let change = Change::Detach(DropletId(self.confirm(false)));
                 self.request(Operation::requested(change).into());
+                assert_eq!(self.open.len(), open_before + 1, "a take-out has cancelled a change");
             }
             Event::ConfirmRelease => {
                 let change = release(self.confirm(false), false);
