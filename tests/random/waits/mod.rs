@@ -1,7 +1,8 @@
 //! A person makes one change, while droplets die, stay off or are deleted by hand, and autoscaling
-//! adds clones. `laws` says what holds for the waits of such a day.
+//! adds clones. `laws` says what holds for the waits of such a day. `emergencies` has days of its own.
 
 mod day;
+mod emergencies;
 mod laws;
 mod run;
 
@@ -10,9 +11,13 @@ use self::laws::{Facts, LAWS};
 use super::monitor::Violation;
 use super::seeds::{chosen_seeds, try_seeds};
 
-fn play(day: &Day) -> (Facts, Vec<Violation>) {
+fn in_virtual_time<T>(day: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().unwrap().block_on(Box::pin(run::play(day)))
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(day)
+}
+
+fn play(day: &Day) -> (Facts, Vec<Violation>) {
+    in_virtual_time(Box::pin(run::play(day)))
 }
 
 fn try_seed(seed: u64) -> Option<String> {

@@ -95,10 +95,7 @@ async fn prepare(day: &Day) -> Bench {
     bench.world.with(|world| {
         world.add_built_image(NEW, Flaw::None);
         if day.selects_by_tag {
-            world.create_tag("serving").unwrap();
-            for id in world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>() {
-                world.tag_droplet("serving", id).unwrap();
-            }
+            give_serving_tag(world);
         }
     });
     sleep(MINUTE * 15).await;
@@ -111,6 +108,13 @@ async fn prepare(day: &Day) -> Bench {
     }
     sleep(MINUTE * 15).await;
     bench
+}
+
+pub fn give_serving_tag(world: &mut World) {
+    world.create_tag("serving").unwrap();
+    for id in world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>() {
+        world.tag_droplet("serving", id).unwrap();
+    }
 }
 
 struct Command {
@@ -268,17 +272,23 @@ fn is_power_on(call: &Call) -> bool {
     call.caller == PERSON && call.method == "POST" && call.path.ends_with("/actions")
 }
 
-/// Notes the writes, and when the person took the lock with which they made their change.
-fn note_requests(log: &[Call], facts: &mut Facts) {
+/// Returns when each write that an operation waits for was made.
+pub fn awaited_writes(log: &[Call]) -> Vec<i64> {
     // These tags are renewed all the time, so only the first one of the person counts.
     let announcement = log.iter().find(|call| call.path.contains("dropscale-waiting:"));
-    facts.writes_at_ms.extend(announcement.map(|call| call.at_ms));
+    let mut writes_at_ms = Vec::from_iter(announcement.map(|call| call.at_ms));
     let signs_of_life = ["dropscale-waiting:", "dropscale-series:", "dropscale-seen:"];
     for call in log.iter().filter(|call| call.method != "GET" && call.path != "/v2/tags") {
         if !signs_of_life.iter().any(|tag| call.path.contains(tag)) {
-            facts.writes_at_ms.push(call.at_ms);
+            writes_at_ms.push(call.at_ms);
         }
     }
+    writes_at_ms
+}
+
+/// Notes the writes, and when the person took the lock with which they made their change.
+fn note_requests(log: &[Call], facts: &mut Facts) {
+    facts.writes_at_ms = awaited_writes(log);
 
     let own = log.iter().filter(|call| call.caller == PERSON && call.at_ms >= facts.asked_at_ms);
     let mut claimed_at_ms = None;
