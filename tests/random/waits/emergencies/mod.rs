@@ -24,7 +24,9 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn no_emergency_waits_behind_routine_work() {
-    try_seeds((0..48).collect(), try_seed, "many_seeds_of_emergencies");
+    let with_recovery_after_kill = [73, 153];
+    let seeds = (0..54).chain(with_recovery_after_kill);
+    try_seeds(seeds.collect(), try_seed, "many_seeds_of_emergencies");
 }
 
 mod nightly {
