@@ -8,7 +8,7 @@ use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
-use crate::model::cluster::{DropletId, ToAdvice};
+use crate::model::cluster::{DropletId, Member, ToAdvice};
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
@@ -46,6 +46,7 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
         if situation.observation.replaces_recovery(ids));
     let recovers_first = attempts.operations.is_empty()
         && !situation.goes_before_addition(&operation.change)
+        && !is_unhindered_take_out(operation, situation)
         && !replaces_recovery
         && !is_way_out
         && !goes_beside
@@ -54,6 +55,19 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
         return recovery;
     }
     Next::Do(operation.clone().into())
+}
+
+/// Returns true if a take-out skips the recovery, which could take minutes. It still needs one if its own
+/// droplet is unfinished, if the minimum depends on one that is, or if nobody else would finish the clone
+/// that a person has asked for.
+fn is_unhindered_take_out(operation: &Operation, situation: Situation<'_>) -> bool {
+    let Change::Detach(id) = operation.change else { return false };
+    let observation = situation.observation;
+    let comes_first = |member: &Member| {
+        let is_wanted = member.is_being_added() && !member.is_added_by_release();
+        member.droplet.id == id || (is_wanted && !observation.is_attended())
+    };
+    !observation.unfinished().any(comes_first) && situation.plan(operation).is_ok()
 }
 
 pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {

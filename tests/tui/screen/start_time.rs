@@ -13,7 +13,7 @@ use dropscale::tui::{Options, fixtures};
 use dropscale::worker::{
     AppState, ClusterState, Command, ConfirmedReplacement, Event, EventKind, Handle,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Screen;
 use crate::release::driver::cluster;
@@ -483,6 +483,32 @@ async fn a_waiting_take_out_is_withdrawn_alone() {
 
     terminal.until(|cluster| !started(cluster).is_empty()).await;
     assert_eq!(started(&terminal.cluster()), ["reboot"]);
+}
+
+/// Returns a cluster in which a killed reboot has left web001 out, and its lock has expired.
+async fn after_killed_reboot() -> Bench {
+    let bench = cluster(3, "");
+    let reboot = bench.run(reboot_of_web001(&bench).await);
+    assert!(timeout(SECOND * 20, Box::pin(reboot)).await.is_err());
+    sleep(Lock::LEASE).await;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_only_follows_a_recovery_that_the_minimum_needs() {
+    for (min, text, first) in [(2, "Starts now.", "detach"), (3, "minimum", "recover")] {
+        let mut bench = after_killed_reboot().await;
+        bench.configure().min = min;
+        let mut terminal = Terminal::open(&bench).await;
+        terminal.ask_for("detach web003");
+        terminal.screen.expect(text);
+
+        let take_out = Change::Detach(bench.look().await.members[3].droplet.id);
+        let run = Command::Run { cluster: 0, operation: Operation::requested(take_out) };
+        terminal.handle.commands.send(run).await.unwrap();
+        terminal.until(|cluster| !started(cluster).is_empty()).await;
+        assert_eq!(started(&terminal.cluster()), [first]);
+    }
 }
 
 #[tokio::test(start_paused = true)]
