@@ -512,6 +512,27 @@ async fn a_take_out_only_follows_a_recovery_that_the_minimum_needs() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_take_out_passes_a_change_that_waits_for_its_recovery_and_leaves_it_waiting() {
+    let bench = after_killed_reboot().await;
+    bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("reboot web002");
+    terminal.keys("y").await;
+    sleep(SECOND * 30).await;
+    terminal.draw();
+
+    terminal.ask_for("detach web003");
+    terminal.screen.expect("This starts before the change that is waiting: reboot web002.");
+    terminal.keys("y").await;
+    sleep(SECOND * 20).await;
+    assert!(!bench.clones()[2].attached);
+
+    bench.by_hand("web001", |world, id| world.set_unhealthy(id, false));
+    terminal.until(|cluster| started(cluster).len() == 3).await;
+    assert_eq!(started(&terminal.cluster()), ["recover", "detach", "reboot"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dialog_names_the_holder_of_the_lock_and_not_an_open_check() {
     let (bench, mut terminal) = during_check_of_attach().await;
     let reboot = Change::Reboot(bench.look().await.members[2].droplet.id, RebootMethod::Graceful);

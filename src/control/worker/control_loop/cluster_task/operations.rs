@@ -97,7 +97,7 @@ impl ClusterTask<'_> {
     /// Runs a take-out while the loop's own operation only waits. That one remains the current
     /// operation, because a person can still extend it or take it back.
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
-        self.inbox.queue.take(Lane::Started);
+        self.inbox.queue.continue_beside(&operation);
         self.log_start(operation.kind(), operation.change.droplet(), operation.reason());
         if let Some(droplet) = operation.change.droplet() {
             self.changes.ignore(droplet);

@@ -193,8 +193,11 @@ impl Queue {
             _ => (Wait::Lock, Action::Run(entry.change.clone())),
         };
 
+        // A take-out beside an open lock leaves the entry to the change that has started earlier.
+        let is_beside =
+            entry.change.taken_out().is_some() && self.entries.contains_key(&Lane::Started);
         // A replacement needs no entry, because its driver waits for the lock.
-        if entry.change.operation().is_some() {
+        if entry.change.operation().is_some() && !is_beside {
             let lane = if entry.change.resize().is_some() { Lane::Resize } else { Lane::Started };
             self.entries.insert(lane, Entry { waits_for, ..entry });
         }
@@ -204,8 +207,9 @@ impl Queue {
     /// Cancels the waiting changes that a new one contradicts or repeats.
     fn supersede(&mut self, new: &WaitingChange) -> Vec<Action> {
         let Some(id) = new.taken_out() else { return self.supersede_releases(new) };
-        let of_droplet = self.others().filter(|entry| entry.change.droplet() == Some(id));
-        let lanes: Vec<Lane> = of_droplet.map(|entry| entry.lane).collect();
+        let of_droplet = self.entries.iter().filter(|(_, it)| it.change.droplet() == Some(id));
+        let lanes: Vec<Lane> =
+            of_droplet.map(|(lane, _)| *lane).filter(|it| *it != Lane::Resize).collect();
 
         let mut actions = Vec::new();
         for lane in lanes {
@@ -251,6 +255,17 @@ impl Queue {
     /// the snapshot has ended, or a change has locked the cluster and released it again.
     pub fn take(&mut self, lane: Lane) -> Option<WaitingChange> {
         self.entries.remove(&lane).map(|entry| entry.change)
+    }
+
+    /// Forgets a take-out that runs beside the loop, where it waits for the lock by itself.
+    pub fn continue_beside(&mut self, take_out: &Operation) {
+        if self
+            .entries
+            .get(&Lane::Started)
+            .is_some_and(|it| it.change.operation() == Some(take_out))
+        {
+            self.entries.remove(&Lane::Started);
+        }
     }
 
     /// Handles the end of any operation.
@@ -347,7 +362,9 @@ impl Queue {
 
     /// Returns the waiting change that starts before this one, which may be waiting itself.
     pub fn ahead_of(&self, change: &WaitingChange) -> Option<&WaitingChange> {
-        if let Some(started) = self.get(Lane::Started) {
+        if let Some(started) = self.get(Lane::Started)
+            && change.taken_out().is_none()
+        {
             return Some(started);
         }
         let yields = |entry: &Entry| entry.follows_addition && self.addition().is_some();
@@ -378,7 +395,8 @@ impl Queue {
 
     /// Returns the changes that another one can still overtake.
     pub fn in_turn(&self) -> impl Iterator<Item = &WaitingChange> {
-        let entries = self.others().chain(self.entries.get(&Lane::Resize));
+        let entries = self.entries.get(&Lane::Started).into_iter().chain(self.others());
+        let entries = entries.chain(self.entries.get(&Lane::Resize));
         entries.filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
     }
 
