@@ -195,7 +195,7 @@ impl App {
     pub(super) fn stops_something(&self) -> bool {
         !self.latest.demo
             && self.latest.clusters.iter().any(|cluster| {
-                cluster.running_change().is_some()
+                cluster.unfinished_change().is_some()
                     || cluster.being_replaced.is_some()
                     || cluster.auto
                     || cluster.has_waiting_change()

@@ -58,7 +58,7 @@ impl<'a> RunningOperation<'a> {
     /// Returns the operation that a new change has to wait for. That is never one of ours that only waits
     /// for a health result.
     pub fn find_with_lock(context: &Context<'a>) -> Option<Self> {
-        if context.cluster.running_change().is_some() {
+        if context.cluster.unfinished_change().is_some() {
             return Self::find(context);
         }
         context.cluster.observation()?.lock()?;

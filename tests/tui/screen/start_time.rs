@@ -206,6 +206,19 @@ async fn a_running_reboot_is_not_called_unfinished() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn quitting_asks_first_while_a_reboot_waits_with_an_open_lock() {
+    let bench = cluster(2, "");
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.ask_for("reboot web001");
+    terminal.keys("y").await;
+    sleep(SECOND * 30).await;
+    terminal.draw();
+
+    assert_eq!(terminal.screen.keys("q"), []);
+    terminal.screen.expect("dropscale is still rebooting web001");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiting_release_is_withdrawn_with_its_own_key() {
     let bench = locked();
     let mut terminal = Terminal::open(&bench).await;

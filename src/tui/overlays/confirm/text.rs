@@ -313,7 +313,7 @@ fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> 
     let observation = cluster.observation();
     let mut sentences = Vec::new();
     let halfway = |work: String| format!("dropscale is still {work}, and would stop halfway.");
-    if let Some(operation) = cluster.running_change() {
+    if let Some(operation) = cluster.unfinished_change() {
         let next =
             if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
         sentences.push(halfway(operation.describe_work()) + next);
