@@ -97,9 +97,7 @@ impl Day {
             1 | 2 if work.has_key() => Worker::Interface,
             _ => Worker::Colleague,
         };
-        let needs_service = emergency == Emergency::Rush
-            || work == Work::AutomaticDown
-            || matches!(worker, Worker::KilledColleague(_));
+        let needs_service = emergency == Emergency::Rush || work == Work::AutomaticDown;
 
         Self {
             work,

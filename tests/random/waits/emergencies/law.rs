@@ -12,7 +12,7 @@ const LONGEST_WAIT_OF_SCALE_UP_S: usize = 90;
 pub enum Excuse {
     /// A lock of the killed command has not expired yet.
     DeadLock,
-    /// The API keeps a write back.
+    /// The API keeps a write back, or a lock stays closed because of that.
     LateRead,
     /// The service itself makes a step of a release. That is no excuse for a take-out.
     ReleaseStepOfService,

@@ -34,6 +34,9 @@ const DROPLETS: u32 = 6;
 const CALM_PERCENT: f64 = 40.0;
 const NEW: &str = "new";
 
+/// A lock opens two lags after the start of a wait, and others see that after a third.
+const LAGS_TO_OPEN: u32 = 3;
+
 /// A rush usually makes a scale-up due after this time.
 const TIME_TO_SHOW: Duration = Duration::from_mins(4);
 
@@ -84,8 +87,10 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     let both = async { tokio::join!(Box::pin(stage.work()), Box::pin(stage.meet_emergency())).1 };
     let answer = timeout(MINUTE * 180, both).await;
     let answer = answer.unwrap_or_else(|_| panic!("a command has not ended: {day:?}"));
-    // Whatever a kill or the interface has left is finished in this time.
+    // A service finishes whatever a kill or the interface has left.
     bench.world.with(|world| world.set_unhealthy(stage.subject, false));
+    let _late_service =
+        if day.has_service { None } else { Some(start(&bench, Machine::Server, &stage.nonces)) };
     sleep(MINUTE * 20).await;
 
     bench.world.with(|world| {
@@ -127,6 +132,12 @@ fn setup(bench: &Bench, auto: bool) -> ClusterSetup {
     ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto }
 }
 
+fn start(bench: &Bench, machine: Machine, nonces: &Nonces) -> Handle {
+    let cluster = setup(bench, machine == Machine::Server);
+    let setup = Setup { host: machine.host(), ..Setup::new(vec![cluster], nonces.clone()) };
+    driving::start(bench.cloud(machine as u32), setup)
+}
+
 fn is_listed(id: u64, world: &World) -> bool {
     world.balancers().last().unwrap().members.contains_key(&id)
 }
@@ -136,17 +147,12 @@ impl<'a> Stage<'a> {
         let counter = AtomicU64::new(1);
         let nonces: Nonces =
             Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed) << 20));
-        let start = |machine: Machine| {
-            let cluster = setup(bench, machine == Machine::Server);
-            let setup = Setup { host: machine.host(), ..Setup::new(vec![cluster], nonces.clone()) };
-            driving::start(bench.cloud(machine as u32), setup)
-        };
         let has_interface = day.emergency == Emergency::Key || day.worker == Worker::Interface;
         Self {
             day,
             bench,
-            service: day.has_service.then(|| start(Machine::Server)),
-            interface: has_interface.then(|| start(Machine::Laptop)),
+            service: day.has_service.then(|| start(bench, Machine::Server, &nonces)),
+            interface: has_interface.then(|| start(bench, Machine::Laptop, &nonces)),
             nonces,
             subject: bench.world.with(|world| world.droplets().last().unwrap().id),
             killed_at_ms: Cell::new(None),
@@ -306,7 +312,7 @@ impl<'a> Stage<'a> {
     async fn take_out(&self) -> Answer {
         let victim = self.bench.world.with(|world| {
             let is_untouched =
-                |it: &&Droplet| !has_operation(it) && !has_tag(it, &["dropscale:rolling"]);
+                |it: &&Droplet| !has_operation(it) && !has_tag(it, &["dropscale-rolling"]);
             let mut clones = world.droplets().skip(1).filter(is_untouched);
             clones.find(|clone| is_listed(clone.id, world)).unwrap().id
         });
@@ -396,8 +402,9 @@ impl<'a> Stage<'a> {
             return Some(Excuse::DeadLock);
         }
 
-        let is_kept_back =
-            |at_ms: &i64| (*at_ms..at_ms + ms(self.day.read_lag)).contains(&wait.at_ms);
+        let is_kept_back = |at_ms: &i64| {
+            (*at_ms..at_ms + ms(self.day.read_lag * LAGS_TO_OPEN)).contains(&wait.at_ms)
+        };
         if !self.day.read_lag.is_zero() && awaited_writes(log).iter().any(is_kept_back) {
             return Some(Excuse::LateRead);
         }
