@@ -33,6 +33,12 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
         reason: "with late reads, `attach` keeps the lock until the deletion of its droplet is certain \
                  (docs/operations.md)",
     },
+    KnownLimit {
+        long_test: "many_seeds_of_emergencies",
+        seed: 25,
+        fault: "the scale-up has waited for ",
+        reason: "the recovery of an interrupted addition goes before a scale-up (docs/operations.md)",
+    },
 ];
 
 /// Returns the failure of a seed unless it is a known limit, and a failure if a known limit is gone.
