@@ -176,6 +176,11 @@ impl Observation {
     /// Returns all work that is going on: first that under the lock, and last what waits for its next step.
     pub(crate) fn current_work(&self) -> Vec<CurrentWork<'_>> {
         let mut all = Vec::from_iter(self.lock().map(|lock| self.work_under(lock)));
+        if let (Some(open), Some(newest)) = (self.open_lock(), self.lock())
+            && !newest.is_of(&open.nonce)
+        {
+            all.push(self.work_under(open));
+        }
         for (member, reservation) in self.live_reservations() {
             if let Some(work) = self.waiting_work(member, &reservation)
                 && all.iter().all(|known| known.nonce != work.nonce)
@@ -211,8 +216,13 @@ impl Observation {
 
     /// Returns what an operation without a record does, according to the tags of its droplets.
     fn marked_work(&self, lock: &Lock) -> (WorkKind, Vec<&Member>) {
+        // An operation beside an open lock leaves the droplets of that lock alone.
+        let is_beside = self.open_lock().is_some_and(|open| !lock.is_of(&open.nonce));
+        let is_of_others = |member: &Member| {
+            self.is_set_aside(member) || (is_beside && self.is_behind_open_lock(member))
+        };
         let unfinished = |is_wanted: &dyn Fn(&Member) -> bool| -> Vec<&Member> {
-            self.members.iter().filter(|it| is_wanted(it) && !self.is_set_aside(it)).collect()
+            self.members.iter().filter(|it| is_wanted(it) && !is_of_others(it)).collect()
         };
 
         // An addition that deletes its own clone again is still an addition.
