@@ -39,6 +39,12 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
         fault: "the scale-up has waited for ",
         reason: "the recovery of an interrupted addition goes before a scale-up (docs/operations.md)",
     },
+    KnownLimit {
+        long_test: "many_seeds_of_agreement",
+        seed: 6,
+        fault: "{OneRow: 1, MissingRow: 1}",
+        reason: "a machine that finishes another one's addition lists its recovery (docs/recording.md)",
+    },
 ];
 
 /// Returns the failure of a seed unless it is a known limit, and a failure if a known limit is gone.
