@@ -194,8 +194,8 @@ async fn requests_of_extension() -> std::ops::RangeInclusive<u64> {
     let log = bench.world.with(|world| world.log().to_vec());
     let first_change = log.iter().position(|call| call.path.contains("/firewalls/")).unwrap();
     let list = log[..first_change].iter().rfind(|call| call.path == "/v2/firewalls").unwrap();
-    let last = log.iter().rfind(|call| call.path.ends_with(MARKER)).unwrap();
-    list.number..=last.number
+    let end = log.iter().rfind(|call| call.path.ends_with(MARKER)).unwrap();
+    list.number..=end.number
 }
 
 /// Checks that another machine gives clones all firewalls or none, and that they can serve until then.

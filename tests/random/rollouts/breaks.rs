@@ -74,7 +74,7 @@ fn a_trial_clone_does_not_hide_the_errors_of_an_updated_base_droplet() {
     for minutes in [8, 9, 10] {
         let broken_base = format!("droplet = 'web-base'\nfrom = '{minutes}m'");
         let mut shift = update_of_serving_base(1, [&broken_base, "snapshot = 'v1050'"]);
-        shift.delay = Duration::from_secs(900);
+        shift.delay = Duration::from_mins(15);
         shift.has_service = true;
         let outcome = run(&shift);
         assert!(!is_released(&outcome) && outcome.says("was rejected"), "{outcome}");

@@ -45,6 +45,7 @@ const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
 /// The truth at one moment.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Tick {
     pub second: u64,
     pub droplets: usize,

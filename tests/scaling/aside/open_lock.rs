@@ -355,7 +355,7 @@ async fn a_waiting_detach_leaves_the_namesake_of_its_deleted_droplet_alone() {
     let bench = calm("").await;
     let swap = async {
         sleep(MINUTE).await;
-        bench.by_hand("web001", |world, id| world.delete_droplet(id)).unwrap();
+        bench.by_hand("web001", dropscale::simulator::World::delete_droplet).unwrap();
         bench.make_clone("web001", &[]);
     };
     let detach = timeout(MINUTE * 2, bench.detach_by_command());

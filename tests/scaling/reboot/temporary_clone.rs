@@ -12,6 +12,9 @@ use super::room::busy_cluster;
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
 
+/// What happens to the cluster during a series.
+type Event = fn(&Bench);
+
 /// Adds web002 beside a clone that serves alone, and tries to remove it once something has happened.
 async fn add_and_remove(meanwhile: impl AsyncFnOnce(&Bench)) -> (Bench, TemporaryClone) {
     let bench = busy_cluster(2, 20.0, "").await;
@@ -51,7 +54,7 @@ async fn a_later_clone_with_its_name_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn it_stays_if_it_is_needed_or_protected() {
-    let events: [(fn(&Bench), &str); 3] = [
+    let events: [(Event, &str); 3] = [
         (|bench| bench.set_cpu(2, 80.0), "too busy"),
         (|bench| bench.by_hand("web001", |world, id| world.set_unhealthy(id, true)), ""),
         (
