@@ -6,7 +6,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Lock, Nonce, Observation, Tag, TagValue, elapsed, parse_releasing,
+};
 
 /// What a waiting change preempts. Each level includes those before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,9 +89,23 @@ impl WaitingPerson {
     /// Returns the waiting person with the most urgent change. `tags` are those of the base
     /// droplet.
     pub fn find(spec: &ClusterSpec, tags: &[String], now: Timestamp) -> Option<Self> {
-        let waiting = Self::parse_all(spec, tags).into_iter().filter(|person| person.applies(now));
-        waiting.max_by_key(|person| person.urgency)
+        let mut waiting = Self::parse_all(spec, tags);
+        waiting.retain(|person| person.applies(now));
+        let has_rollback = waiting.iter().any(|person| person.urgency == Urgency::Rollback);
+        if has_rollback && is_rollback_behind_open_lock(spec, tags, now) {
+            waiting.retain(|person| person.urgency != Urgency::Rollback);
+        }
+        waiting.into_iter().max_by_key(|person| person.urgency)
     }
+}
+
+/// A rollback can neither pass an open lock nor end it, unless that is of a release. It could not use its
+/// turn, and would hold up growth until that lock ends.
+fn is_rollback_behind_open_lock(spec: &ClusterSpec, base_tags: &[String], now: Timestamp) -> bool {
+    let prefix = &spec.clone_prefix;
+    let is_releasing = base_tags.iter().any(|tag| parse_releasing(prefix, tag).is_some());
+    let mut locks = base_tags.iter().filter_map(|tag| Lock::parse(prefix, tag));
+    !is_releasing && locks.any(|lock| !lock.is_expired(now) && lock.is_open(base_tags, now))
 }
 
 impl Observation {

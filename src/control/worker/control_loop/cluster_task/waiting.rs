@@ -264,7 +264,8 @@ impl ClusterTask<'_> {
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.inbox.queue;
         let needs_lock = queue.needs_lock();
-        let urgency = queue.urgency();
+        let is_lock_open = self.state.observation().is_some_and(|seen| seen.open_lock().is_some());
+        let urgency = if is_lock_open { queue.urgency_beside_open_lock() } else { queue.urgency() };
         self.controls.steering.urgent.set(urgency);
 
         let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;

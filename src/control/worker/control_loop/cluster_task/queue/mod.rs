@@ -418,6 +418,17 @@ impl Queue {
         due.map(|entry| entry.change.urgency()).max().unwrap_or_default()
     }
 
+    /// Like [`Self::urgency`], while a lock is open. A change that cannot pass that lock would gain
+    /// nothing if an addition stepped aside.
+    pub fn urgency_beside_open_lock(&self) -> Urgency {
+        let can_pass =
+            |entry: &Entry| entry.change.operation().is_some_and(Operation::passes_open_lock);
+        match self.urgency() {
+            Urgency::Now if !self.others().any(|it| it.is_due() && can_pass(it)) => Urgency::Next,
+            urgency => urgency,
+        }
+    }
+
     /// Returns true while a change has started that would wait again if it lost the lock.
     pub fn is_starting(&self) -> bool {
         self.entries.get(&Lane::Started).is_some_and(|entry| entry.change.may_wait())
