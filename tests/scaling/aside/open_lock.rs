@@ -377,3 +377,37 @@ async fn a_waiting_detach_checks_the_minimum_again() {
     assert_refused(outcome.as_ref());
     assert!(!bench.is_suspect_out());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_that_waits_behind_an_open_lock_holds_up_no_growth() {
+    let bench = calm("").await;
+    let _service = bench.control_loop(SERVICE, true);
+    let rush = async {
+        bench.set_cpu(4, 80.0);
+        for _ in 0..16 {
+            let until = bench.clock.now().as_second() + 45;
+            bench.tag_base(&format!("dropscale-waiting:web:{until}:rollback:aa:laptop"));
+            sleep(SECOND * 30).await;
+        }
+        bench.creates()
+    };
+    let (command, created) = bench.beside((Work::Command, BUSY), MINUTE, rush).await;
+    assert_done(command.as_ref());
+    assert!(created > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reboot_leaves_out_a_clone_whose_detach_was_interrupted() {
+    let bench = calm("").await;
+    let protect = async {
+        for tag in [dropscale::cluster::DETACHED_TAG, dropscale::cluster::PROTECT_TAG] {
+            let add = |world: &mut dropscale::simulator::World, id| {
+                world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))
+            };
+            bench.by_hand(BUSY, add).unwrap();
+        }
+    };
+    bench.beside((Work::Reboot, BUSY), SECOND * 20, protect).await;
+    assert!(!bench.gets_requests(BUSY));
+    assert_eq!(bench.tags_starting_with("dropscale-r"), 0);
+}
