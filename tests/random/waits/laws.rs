@@ -99,7 +99,8 @@ fn no_wait_outlasts_its_droplet(day: &Day, facts: &Facts) -> Result<(), String> 
     let life = &facts.lives[&id];
     let mut awaited_until_ms = life.awaited_until_ms;
     if facts.subject == Some(id) {
-        awaited_until_ms = awaited_until_ms.max(facts.ended_at_ms);
+        // After its wait, the operation has to see its second lock before it can clean up and end.
+        awaited_until_ms = awaited_until_ms.max(facts.ended_at_ms - ms(day.read_lag));
     }
 
     let waited_ms = awaited_until_ms - life.existed_until_ms;
