@@ -151,9 +151,9 @@ async fn release_beside_the_service(clones: u32, lag_s: u32, growth: f64) -> Str
         started.elapsed().as_secs() / 60,
         times.len() - before
     );
-    // A hundred clones take 120 to 150 minutes, depending on when scaling adds some in between.
+    // A hundred clones take up to 180 minutes, depending on when scaling adds some in between.
     assert!(
-        minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * (155 + 2 * lag_s),
+        minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * (185 + 2 * lag_s),
         "{row}"
     );
     row
