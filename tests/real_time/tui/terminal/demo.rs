@@ -205,7 +205,7 @@ fn autoscaling_is_paused_from_the_palette_during_an_operation() {
     pty.keys(":pause 2h\r");
     pty.expect("Pause (y)");
     pty.keys("y");
-    pty.expect("Autoscaling is paused until");
+    pty.expect("AUTO PAUSED until");
 }
 
 /// Also returns its folder for temporary files.
