@@ -22,12 +22,6 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
     },
     KnownLimit {
         long_test: "many_seeds_of_rollouts",
-        seed: 3886,
-        fault: "Release from minute 2 blames a good version for errors",
-        reason: "the errors of an overload match the canary's share by chance (docs/release-rules.md)",
-    },
-    KnownLimit {
-        long_test: "many_seeds_of_rollouts",
         seed: 491,
         fault: "ReleaseWithExtra from minute 7 rejects a good version",
         reason: "an overload makes the canary fail its health check (docs/release-rules.md)",
