@@ -216,11 +216,12 @@ impl Observation {
 
     /// Returns what an operation without a record does, according to the tags of its droplets.
     fn marked_work(&self, lock: &Lock) -> (WorkKind, Vec<&Member>) {
-        // An operation beside an open lock leaves the droplets of that lock alone.
-        let is_beside = self.open_lock().is_some_and(|open| !lock.is_of(&open.nonce));
-        let is_of_others = |member: &Member| {
-            self.is_set_aside(member) || (is_beside && self.is_behind_open_lock(member))
+        // The operation with an open lock and the one beside it leave each other's droplets alone.
+        let open = self.open_lock();
+        let is_of_other_side = |member: &Member| {
+            open.is_some_and(|open| lock.is_of(&open.nonce) != self.is_behind_open_lock(member))
         };
+        let is_of_others = |member: &Member| self.is_set_aside(member) || is_of_other_side(member);
         let unfinished = |is_wanted: &dyn Fn(&Member) -> bool| -> Vec<&Member> {
             self.members.iter().filter(|it| is_wanted(it) && !is_of_others(it)).collect()
         };
