@@ -72,7 +72,7 @@ impl ClusterFlags {
         self.add_to(advice).plain()
     }
 
-    /// Like [`Self::complete`], for a sentence of which only the text was kept.
+    /// Like [`Self::complete`], for a message that was stored as plain text.
     pub(crate) fn complete_stored(&self, text: &str) -> String {
         self.complete(restore_advice(text))
     }

@@ -57,9 +57,9 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     Next::Do(operation.clone().into())
 }
 
-/// Returns true if a take-out skips the recovery, which could take minutes. It still needs one if its own
-/// droplet is unfinished, if the minimum depends on one that is, or if nobody else would finish the clone
-/// that a person has asked for.
+/// Returns true if a take-out skips the recovery, which could take minutes. The recovery still comes
+/// first if the take-out's droplet is unfinished, if the minimum needs an unfinished droplet, or if no
+/// other process would finish a clone that a person has asked for.
 fn is_unhindered_take_out(operation: &Operation, situation: Situation<'_>) -> bool {
     let Change::Detach(id) = operation.change else { return false };
     let observation = situation.observation;

@@ -73,8 +73,8 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Returns an offer to add clones before the series. There is none if nobody can accept it, or if no
-    /// clone is needed or can be added.
+    /// Returns an offer to add clones before the series. Returns `None` if the offer cannot be
+    /// confirmed, if the series needs no clone, or if none can be added.
     pub async fn find(
         batches: &[Vec<DropletId>],
         yes: bool,

@@ -257,7 +257,7 @@ impl Queue {
         self.entries.remove(&lane).map(|entry| entry.change)
     }
 
-    /// Forgets a take-out that runs beside the loop, where it waits for the lock by itself.
+    /// Removes a take-out from the queue once it runs in its own task, which waits for the lock.
     pub fn continue_beside(&mut self, take_out: &Operation) {
         if self
             .entries
