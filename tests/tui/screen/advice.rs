@@ -28,7 +28,7 @@ fn no_page_or_dialog_suggests_a_command_without_its_cluster() {
     state.clusters.push(two_clusters().clusters.remove(1));
 
     let mut suggestions = 0;
-    for keys in crate::sample::sample(3, ["e", "", "w", "R", "d", "u", "x"]) {
+    for keys in ["e", "", "w", "R", "d", "u", "x"] {
         let mut screen = Screen::with(state.clone(), fixtures::options(), (300, 60));
         report_problem(&mut screen, 0);
         screen.keys(keys);
