@@ -116,7 +116,7 @@ fn a_forecast_and_a_week_of_records_are_shown_if_they_are_known() {
     for text in [
         "usually +22% by 12:05",
         "Last 6d",
-        "4 to 8, 4.7 on average",
+        "3 to 8, 4.7 on average",
         "Always 8    $48/mo",
         "$20/mo, or 42%",
     ] {
@@ -125,6 +125,40 @@ fn a_forecast_and_a_week_of_records_are_shown_if_they_are_known() {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!("why_targets", screen.text());
     });
+}
+
+/// Returns the page after scalings that each have their age in days, and their two counts.
+fn after_scalings(scalings: &[(i64, (usize, usize))]) -> Screen {
+    let mut records = Vec::new();
+    for &(days, counts) in scalings {
+        let at = fixtures::now() - SignedDuration::from_hours(days * 24);
+        let reason = RecordedReason::Target(Metric::Cpu, 30.0, 60.0);
+        records.push(ScalingRecord::new(at, counts, reason, "bastion"));
+    }
+    let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
+    screen.update(|state| state.clusters[0].log = Arc::new(records));
+    screen
+}
+
+#[test]
+fn the_average_of_the_past_stays_while_a_release_adds_and_deletes_clones() {
+    let mut screen = after_scalings(&[(6, (4, 8)), (3, (8, 4))]);
+    screen.expect("3 to 8, 6.0 on average");
+
+    screen.update_observation(|seen| {
+        let mut namesake = seen.members[1].clone();
+        namesake.droplet.id.0 += 1000;
+        seen.members.push(namesake);
+    });
+    screen.expect("3 to 8, 6.0 on average");
+    screen.update_observation(|seen| seen.members.truncate(3));
+    screen.expect("3 to 8, 6.0 on average");
+}
+
+#[test]
+fn the_average_counts_neither_a_failed_addition_nor_the_extra_clones_of_a_release() {
+    after_scalings(&[(6, (4, 8)), (3, (6, 4))]).expect("3 to 6, 5.0 on average");
+    after_scalings(&[(6, (4, 6)), (3, (9, 4))]).expect("3 to 6, 5.0 on average");
 }
 
 #[test]

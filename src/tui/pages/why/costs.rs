@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 
 use super::Panel;
 use crate::control::backtest::savings::mean_price;
-use crate::model::cluster::{Observation, Sample, Series, elapsed};
+use crate::model::cluster::{Sample, ScalingRecord, Series, elapsed};
 use crate::model::policy::droplets_as_planned;
 use crate::tui::format::{age, at_least};
 use crate::tui::theme::MetricLimits;
@@ -23,13 +23,14 @@ struct Stretch {
     duration: Duration,
 }
 
-/// Returns each number of droplets with the time for which it lasted. Scaling records go back
-/// further than the charts usually do.
+/// Returns each number of droplets with the time for which it lasted. Scaling records only fill in
+/// the time before the charts, because they miss the droplets that a release adds for a while.
 fn stretches(context: &Context, end: Timestamp) -> Vec<Stretch> {
-    let recorded = counts_from_records(context);
     let charted = context.cluster.history.serving.samples();
-    let start = |counts: &[Sample]| counts.first().map_or(end, |first| first.at);
-    let counts = if start(&recorded) < start(charted) { &recorded } else { charted };
+    let charts_start = charted.first().map_or(end, |first| first.at);
+    let mut counts = counts_from_records(&context.cluster.log);
+    counts.retain(|count| count.at < charts_start);
+    counts.extend(charted);
 
     let mut stretches = Vec::new();
     for (index, count) in counts.iter().enumerate() {
@@ -42,15 +43,16 @@ fn stretches(context: &Context, end: Timestamp) -> Vec<Stretch> {
     stretches
 }
 
-fn counts_from_records(context: &Context) -> Vec<Sample> {
-    let log = &context.cluster.log;
-    let current = context.cluster.observation().map_or(0, Observation::count);
-    // Scaling may fail, so its result is the count from which the next record starts.
-    let results = log.iter().skip(1).map(|next| next.from).chain([current]);
-    log.iter()
-        .zip(results)
-        .map(|(record, count)| Sample { at: record.at, value: count as f64 })
-        .collect()
+/// Returns the count after each scaling. The present count says nothing about that, because a release
+/// changes it without a scaling record.
+fn counts_from_records(records: &[ScalingRecord]) -> Vec<Sample> {
+    let mut counts = Vec::new();
+    for (index, record) in records.iter().enumerate() {
+        // If an addition has failed, the next scaling starts from fewer droplets.
+        let count = records.get(index + 1).map_or(record.to, |next| next.from.min(record.to));
+        counts.push(Sample { at: record.at, value: count as f64 });
+    }
+    counts
 }
 
 /// The shortest history from which monthly costs and savings are estimated.
