@@ -110,21 +110,22 @@ impl Summary {
 
 impl Failures {
     fn sentence(&self, zone: &TimeZone) -> Option<Sentence> {
+        let tense = if self.ended_at.is_some() { Tense::Past } else { Tense::Present };
         let (claim, mut detail) = match &self.suspect {
             Suspect::Droplets { names, own, others, log, .. } => {
-                let (claim, detail) = self.describe_droplets(names, *own, *others);
+                let (claim, detail) = describe_droplets(names, *own, *others, tense);
                 (claim, in_log(log.as_deref()) + &detail)
             }
             Suspect::Path { name, own, place } => (
-                format!("{name} {} on {place}", self.tense("fails", "failed")),
+                format!("{name} {} on {place}", tense.choose("fails", "failed")),
                 format!(", in {} of its requests", share(*own, own.failed)),
             ),
             Suspect::Widespread { outcome, own, place, log } => {
                 let share = share(*own, own.with(*outcome));
                 let verb = if *outcome == Outcome::Unanswered {
-                    self.tense("are unanswered", "were unanswered")
+                    tense.choose("are unanswered", "were unanswered")
                 } else {
-                    self.tense("fail", "failed")
+                    tense.choose("fail", "failed")
                 };
                 (
                     format!("{share} of the requests {verb}"),
@@ -138,27 +139,66 @@ impl Failures {
         }
         Some(Sentence { topic: Topic::Failures, claim, detail })
     }
+}
 
-    fn describe_droplets(&self, names: &[String], own: Counts, others: Counts) -> (String, String) {
-        let subject = short_list(names, String::clone);
-        let (fails, leaves, its) =
-            if names.len() == 1 { ("fails", "leaves", "its") } else { ("fail", "leave", "their") };
+fn describe_droplets(
+    names: &[String],
+    own: Counts,
+    others: Counts,
+    tense: Tense,
+) -> (String, String) {
+    let subject = short_list(names, String::clone);
+    let (fails, leaves, its) =
+        if names.len() == 1 { ("fails", "leaves", "its") } else { ("fail", "leave", "their") };
 
-        if own.unanswered > own.failed {
-            let verb = self.tense(leaves, "left");
-            let claim = format!(
-                "{subject} {verb} {} of {its} requests unanswered",
-                share(own, own.unanswered)
-            );
-            return (claim, format!(", the others {}", share(others, others.unanswered)));
+    if own.unanswered > own.failed {
+        let verb = tense.choose(leaves, "left");
+        let claim =
+            format!("{subject} {verb} {} of {its} requests unanswered", share(own, own.unanswered));
+        return (claim, format!(", the others {}", share(others, others.unanswered)));
+    }
+    let verb = tense.choose(fails, "failed");
+    let claim = format!("{subject} {verb} {} of {its} requests", share(own, own.failed));
+    (claim, format!(", the others {}", share(others, others.failed)))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tense {
+    Present,
+    Past,
+}
+
+impl Tense {
+    fn choose(self, present: &'static str, past: &'static str) -> &'static str {
+        if self == Self::Past { past } else { present }
+    }
+}
+
+impl Suspect {
+    /// Says what stood out, without the name of a path or a client. Widespread failures have no cause.
+    pub(crate) fn past_claim(&self) -> Option<String> {
+        match self {
+            Self::Droplets { names, own, others, .. } => {
+                let (claim, _) = describe_droplets(names, *own, *others, Tense::Past);
+                Some(claim)
+            }
+            Self::Path { place, .. } => Some(format!("one path failed on {place}")),
+            Self::Client(client) => {
+                Some(format!("one client sent {} of the requests", format_share(client.share)))
+            }
+            Self::Widespread { .. } => None,
         }
-        let verb = self.tense(fails, "failed");
-        let claim = format!("{subject} {verb} {} of {its} requests", share(own, own.failed));
-        (claim, format!(", the others {}", share(others, others.failed)))
     }
 
-    fn tense(&self, present: &'static str, past: &'static str) -> &'static str {
-        if self.ended_at.is_some() { past } else { present }
+    /// Like [`Self::past_claim`], with the name of the path or the client. `None` for other suspects.
+    pub(crate) fn past_claim_with_name(&self) -> Option<String> {
+        match self {
+            Self::Path { name, place, .. } => Some(format!("{name} failed on {place}")),
+            Self::Client(BusyClient { name, share, .. }) => {
+                Some(format!("{name} sent {} of the requests", format_share(*share)))
+            }
+            Self::Droplets { .. } | Self::Widespread { .. } => None,
+        }
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct LikelyCause {
     pub summary: String,
     /// The summary for a narrow screen, which is often the same.
     pub brief: String,
+    /// The summary in the past tense, as the clause that follows the title of an incident.
+    pub past: String,
     /// The evidence for the cause, or what may be behind it. Like `step`, it can be empty.
     pub detail: String,
     pub step: Advice,
@@ -180,6 +182,7 @@ impl LikelyCause {
             suspects: Vec::new(),
             summary: summary.to_owned(),
             brief: summary.to_owned(),
+            past: summary.to_owned(),
             detail,
             step,
             explains_checks: false,
@@ -189,6 +192,10 @@ impl LikelyCause {
 
     fn with_brief(self, brief: impl Into<String>) -> Self {
         Self { brief: brief.into(), ..self }
+    }
+
+    fn with_past(self, past: impl Into<String>) -> Self {
+        Self { past: past.into(), ..self }
     }
 
     /// Returns the words that mark a droplet, if it is a suspect.

@@ -25,10 +25,11 @@ pub(super) fn find(
         let step = shared::overload(&Signs::read(diagnosis, evidence)).step;
         let summary = "The cluster has too few droplets";
         let kind = CauseKind::OverloadInRelease;
-        return Some(LikelyCause::of_cluster(kind, summary, String::new(), step));
+        let cause = LikelyCause::of_cluster(kind, summary, String::new(), step);
+        return Some(cause.with_past("the cluster had too few droplets"));
     }
 
-    suspect_version(observation)?;
+    let version = suspect_version(observation)?;
     let ended_at = observation.release_record()?.ended_at();
     let is_new = observation.releasing.is_some()
         || ended_at.is_some_and(|at| elapsed(at, observation.at) <= JUST_RELEASED);
@@ -45,5 +46,6 @@ pub(super) fn find(
         Some(line) => Advice::new("to roll back, ").run(Remedy::RollBackFrom { line }),
         None => Advice::default(),
     };
-    Some(LikelyCause::of_cluster(CauseKind::Release, summary, String::new(), step))
+    let cause = LikelyCause::of_cluster(CauseKind::Release, summary, String::new(), step);
+    Some(cause.with_past(format!("the release of {version} may have been the cause")))
 }

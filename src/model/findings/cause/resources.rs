@@ -40,12 +40,9 @@ pub(super) fn steal(
     if is_shared {
         let summary = "The hosts take CPU time from all droplets";
         let step = "if that lasts, ask DigitalOcean's support, or use a size with dedicated CPUs";
-        return Some(LikelyCause::of_cluster(
-            CauseKind::Steal,
-            summary,
-            format!("up to {detail}"),
-            step.into(),
-        ));
+        let detail = format!("up to {detail}");
+        let cause = LikelyCause::of_cluster(CauseKind::Steal, summary, detail, step.into());
+        return Some(cause.with_past("the hosts took CPU time from all droplets"));
     }
 
     let suspect = Suspects(vec![worst]);
@@ -55,7 +52,8 @@ pub(super) fn steal(
         "if that lasts, ask DigitalOcean's support to move the droplet".into()
     };
     let summary = format!("The host of {} takes CPU time", suspect.names());
-    Some(suspect.accuse(CauseKind::Steal, &summary, detail, step))
+    let past = format!("the host of {} took CPU time", suspect.names());
+    Some(suspect.accuse(CauseKind::Steal, &summary, detail, step).with_past(past))
 }
 
 pub(super) fn is_memory_full(signs: &Signs<'_>, member: &Member) -> bool {
@@ -85,7 +83,8 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
     let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
     let step = Advice::new("find the program with ").name(Remedy::ShowPrograms);
     let cause = suspects.accuse(CauseKind::FullMemory, &describe(suspects.names()), detail, step);
-    Some(cause.with_brief(describe(suspects.counted())))
+    let past = format!("{} ran out of memory", suspects.names());
+    Some(cause.with_brief(describe(suspects.counted())).with_past(past))
 }
 
 /// Returns true if new clones have lowered the error share, which points to a memory leak on the
@@ -130,7 +129,8 @@ pub(super) fn all_disks_full(signs: &Signs<'_>) -> Option<LikelyCause> {
         return Some(cause);
     }
     let summary = "The disks of all droplets are full";
-    Some(LikelyCause::of_cluster(cause.kind, summary, String::new(), cause.step))
+    let cause = LikelyCause::of_cluster(cause.kind, summary, String::new(), cause.step);
+    Some(cause.with_past("the disks of all droplets were full"))
 }
 
 fn blame_disks(signs: &Signs<'_>, suspects: &Suspects<'_>) -> LikelyCause {
@@ -148,7 +148,8 @@ fn blame_disks(signs: &Signs<'_>, suspects: &Suspects<'_>) -> LikelyCause {
         .name(Remedy::LogIn { droplet: first.id, line });
     let cause =
         suspects.accuse(CauseKind::FullDisk, &describe(suspects.names()), String::new(), step);
-    cause.with_brief(describe(suspects.counted()))
+    let past = format!("{} had {}", suspects.names(), suspects.number("a full disk", "full disks"));
+    cause.with_brief(describe(suspects.counted())).with_past(past)
 }
 
 /// Returns false if more requests fail than these droplets get.

@@ -11,6 +11,7 @@ use crate::model::policy::evidence::diagnosis::Evidence;
 use crate::model::policy::evidence::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate, is_mostly_served};
 use crate::util::amount::plural;
+use crate::util::text::capitalize;
 
 /// Thresholds for CPU usage, as shares of the usage before the trouble. Failed health checks or
 /// visitors who give up can explain a fall to `LESS_WORK`, but not one to `HARDLY_ANY_WORK`.
@@ -51,7 +52,9 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         let summary = "All droplets seem to wait for something, such as a database";
         let step = see_in_logs("their errors");
         let cause = LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step);
-        return Some(cause.with_brief("All droplets seem to wait, maybe for a database"));
+        let brief = "All droplets seem to wait, maybe for a database";
+        let past = "all droplets seemed to wait, maybe for a database";
+        return Some(cause.with_brief(brief).with_past(past));
     }
 
     if !signs.has_errors {
@@ -73,12 +76,9 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         }
         let step =
             see_in_logs("their errors").then(", and check what they share, such as a database");
-        return Some(LikelyCause::of_cluster(
-            CauseKind::Bottleneck,
-            "More droplets did not help",
-            detail,
-            step,
-        ));
+        let summary = "More droplets did not help";
+        let cause = LikelyCause::of_cluster(CauseKind::Bottleneck, summary, detail, step);
+        return Some(cause.with_past("more droplets did not help"));
     }
     is_overloaded(signs).then(|| overload(signs))
 }
@@ -109,6 +109,7 @@ pub(super) fn stopped(signs: &Signs<'_>) -> Option<LikelyCause> {
     let step = see_in_logs("its errors")
         .then(". If it works, see whether the check or a firewall was changed");
     let cause = LikelyCause::of_cluster(CauseKind::Stopped, summary, detail, step);
+    let cause = cause.with_past("the application or its database may have stopped");
     Some(LikelyCause { explains_checks: true, ..cause })
 }
 
@@ -271,15 +272,19 @@ fn traffic(signs: &Signs<'_>) -> Option<LikelyCause> {
     }
     let Rise { from, to, .. } = rise;
     let decimals = usize::from(from < 10.0);
-    let summary =
-        format!("Traffic rose from {from:.decimals$} to {to:.decimals$} requests a second");
-    Some(LikelyCause::of_cluster(CauseKind::Traffic, &summary, String::new(), Advice::default()))
+    let past = format!("traffic rose from {from:.decimals$} to {to:.decimals$} requests a second");
+    let summary = capitalize(&past);
+    let cause =
+        LikelyCause::of_cluster(CauseKind::Traffic, &summary, String::new(), Advice::default());
+    Some(cause.with_past(past))
 }
 
 pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
     let Evidence { observation, spec, policy, .. } = signs.evidence;
     let is_certain = signs.are_processors_full();
     let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
+    let was = if is_certain { "the cluster was" } else { "the cluster was probably" };
+    let past = format!("{was} overloaded");
     let detail = describe_load(signs);
     let room = policy.room_for_clones(observation, spec);
     let further_limit = policy.limit_beyond_maximum(observation, spec);
@@ -295,7 +300,7 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
                 .then(". If that is not enough, raise the maximum with ")
                 .name(Remedy::RaiseMaximum);
         }
-        return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step);
+        return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step).with_past(past);
     }
 
     match room {
@@ -312,12 +317,14 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
                 }
                 None => Advice::new("raise it with ").name(Remedy::RaiseMaximum),
             };
-            LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
+            let past = format!("{was} full at the maximum of {max}");
+            LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step).with_past(past)
         }
-        (0, limit) => LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.message()),
+        (0, limit) => LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.message())
+            .with_past(past),
         _ => {
             let step = Advice::new("unless autoscaling adds droplets, ").run(Remedy::AddDroplet);
-            LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step)
+            LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step).with_past(past)
         }
     }
 }

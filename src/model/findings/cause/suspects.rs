@@ -10,7 +10,7 @@ use crate::model::findings::LoadText;
 use crate::model::policy::evidence::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
 use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
 use crate::util::amount::plural;
-use crate::util::text::fit_name;
+use crate::util::text::{capitalize, fit_name};
 
 /// A droplet that sends less than this share of what the others send serves fewer pages.
 pub(super) const REDUCED_TRAFFIC: f64 = 0.75;
@@ -86,7 +86,9 @@ pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCa
     let summary = format!("{} may be failing", suspects.names());
     let detail = format!("{} outbound traffic is low", suspects.number("its", "their"));
     let cause = suspects.accuse(CauseKind::FailingDroplet, &summary, detail, suspects.see_errors());
-    Some(cause.with_brief(format!("{} may be failing", suspects.counted())))
+    let brief = format!("{} may be failing", suspects.counted());
+    let past = format!("{} may have been failing", suspects.names());
+    Some(cause.with_brief(brief).with_past(past))
 }
 
 fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
@@ -153,18 +155,20 @@ fn blame_new_clones(
     let had_errors = signs
         .responses_before(first.droplet.created_at)
         .is_some_and(|it| it.error_share() > HARMLESS_ERROR_SHARE);
-    let summary = format!(
-        "Errors {} when {} joined",
+    let past = format!(
+        "errors {} when {} joined",
         if had_errors { "rose" } else { "began" },
         fit_name(&first.droplet.name, NAME_WIDTH)
     );
+    let summary = capitalize(&past);
     let detail = "its snapshot may be outdated, or the database out of connections".to_owned();
 
     let has_lasted =
         matches!(ErrorLevel::of(observation, &spec.timing, policy), ErrorLevel::Lasting { .. });
     let is_taken_back = decision.wanted == ScalingAction::Down;
     if !has_lasted || is_taken_back {
-        return Some(clones.accuse(CauseKind::NewClones, &summary, detail, clones.see_errors()));
+        let cause = clones.accuse(CauseKind::NewClones, &summary, detail, clones.see_errors());
+        return Some(cause.with_past(past));
     }
 
     let which = clones.number("it", "the new clones");
@@ -175,7 +179,7 @@ fn blame_new_clones(
     if spec.clone.check.is_none() {
         step = step.then(". `clone.check` prevents this in future");
     }
-    Some(clones.accuse(CauseKind::NewClones, &summary, detail, step))
+    Some(clones.accuse(CauseKind::NewClones, &summary, detail, step).with_past(past))
 }
 
 /// Reports uneven work as the cause if some droplets are overloaded while others have room.
@@ -196,12 +200,10 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
 
     let text = LoadText { diagnosis: signs.diagnosis, decision, cause: None };
     let spread = text.describe_spread()?;
-    Some(LikelyCause::of_cluster(
-        CauseKind::UnevenWork,
-        "The work is uneven",
-        spread.evidence,
-        spread.advice,
-    ))
+    let summary = "The work is uneven";
+    let cause =
+        LikelyCause::of_cluster(CauseKind::UnevenWork, summary, spread.evidence, spread.advice);
+    Some(cause.with_past("the work was uneven"))
 }
 
 fn is_new(member: &Member, signs: &Signs<'_>) -> bool {
