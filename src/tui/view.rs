@@ -23,7 +23,7 @@ use super::{Options, Theme};
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{Config, VariableSettings};
-use crate::control::recording::FinalLogs;
+use crate::control::recording::{FinalLogs, RecordedCause};
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
 use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{Advice, Droplet, DropletId, Member, Metric, Nonce, start_sentence};
@@ -141,6 +141,11 @@ pub trait View {
 
     /// Receives the logs that were read for this view.
     fn add_logs(&mut self, _batch: ParsedBatch) {}
+
+    /// Returns the likely cause that this view has found in the logs, for the recording.
+    fn logged_cause(&self) -> Option<&RecordedCause> {
+        None
+    }
 
     /// The texts that can be copied, each with a label.
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {

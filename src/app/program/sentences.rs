@@ -21,6 +21,7 @@ use crate::model::cluster::{Advice, DropletId, Nonce, Reservation};
 use crate::model::policy::Refusal;
 use crate::tui::App;
 use crate::tui::fixtures::{self, BASE, Fixture};
+use crate::util::text::capitalize;
 
 /// Each kind, with the numbers of droplets that it can work on.
 const KINDS: [(Kind, &[u64]); 13] = [
@@ -107,7 +108,7 @@ fn sentences_of_kind(kind: Kind) -> Vec<String> {
     let mut lines = vec![format!("dialog    {}? [{}]", kind.words().title, kind.words().button)];
     lines.extend(events.iter().map(|event| format!("event     {}", event.text().plain())));
     lines.push(format!("history   {} before it started", kind.describe_fate("cancelled")));
-    lines.push(format!("incident  Before that, {}.", kind.describe_failure()));
+    lines.push(format!("incident  {}", capitalize(&kind.describe_failure())));
     lines
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::control::recording::{
-    Playback, RecordedPeriod, Recorder, STORY_BEFORE_S, closing_headline, find_incidents,
+    LEAD_UP_S, Playback, RecordedPeriod, Recorder, closing_headline, find_incidents,
 };
 use crate::control::worker::ClusterState;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -27,8 +27,8 @@ pub async fn headline(
     let mut recording = RecordedPeriod::without_charts();
     recording.identify(observation.members.iter().map(|member| member.droplet.id.0));
     let find = move || {
-        let story_start = since.as_second() - STORY_BEFORE_S;
-        recording.read(&folder, key, [story_start, i64::MAX]).ok()?;
+        let start = since.as_second() - LEAD_UP_S;
+        recording.read(&folder, key, [start, i64::MAX]).ok()?;
         let no_run = "";
         let playback = Playback::new(&recording, &history, no_run);
         let incidents = find_incidents(&recording, &playback, &policy, now);

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::restore_advice;
 use super::symptom::{Sighting, Symptom};
+use super::{RecordedCause, restore_advice};
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{Event, EventKind, Topic, Witness};
 use crate::io::hook::FailedClone;
@@ -34,6 +34,7 @@ pub enum RecordedEntry {
         values: BTreeMap<String, f64>,
     },
     Release(RecordedRelease),
+    Cause(RecordedCause),
     Event(RecordedEvent),
     Live(u64, StoredSample),
     #[serde(rename = "last_words")]
@@ -128,9 +129,6 @@ pub struct RecordedRefresh {
     /// The droplets in service that have no current result of a health check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<u64>,
-    /// The droplets that dropscale is removing. Unknown before 0.5.0.
-    #[serde(default)]
-    pub removing: Option<Vec<u64>>,
 }
 
 /// A release, which is recorded again when its result changes.

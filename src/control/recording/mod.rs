@@ -4,8 +4,9 @@
 //! from its own thread. `watch` turns the control loop's state into entries, `sampling` adds live
 //! samples, and `final_logs` the logs of failed clones. `reader` collects the entries of a period,
 //! `owner` leaves out those of other accounts, and `replay` arranges them for the screen. `symptom`
-//! and `traffic` are what `incident` needs to tell what happened.
+//! and `traffic` are what `incident` needs to find the problems, and `cause` what explains them.
 
+mod cause;
 mod entry;
 mod files;
 mod final_logs;
@@ -20,13 +21,14 @@ mod traffic;
 mod watch;
 mod writer;
 
+pub use cause::{CauseRecorder, CauseSource, RecordedCause};
 pub use entry::{FinalLogs, LaneState};
 pub(crate) use entry::{RecordedEvent, time};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use final_logs::FinalLogsHooks;
 pub use incident::{Incident, closing_headline, find_incidents};
-pub(crate) use incident::{IncidentStep, STORY_BEFORE_S, describe_calm};
+pub(crate) use incident::{IncidentStep, LEAD_UP_S, describe_calm};
 pub use reader::{RecordedPeriod, read_live};
 pub(crate) use replay::Lane;
 pub use replay::Playback;

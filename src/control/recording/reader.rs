@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::RecordedCause;
 use super::entry::{
     FinalLogs, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease,
     time,
@@ -43,6 +44,8 @@ pub struct RecordedPeriod {
     pub(super) traffic: BTreeMap<Metric, Series>,
     /// The releases, by the second at which they started.
     pub(super) releases: BTreeMap<i64, RecordedRelease>,
+    /// The likely causes, by the second at which they were named.
+    pub(super) causes: BTreeMap<i64, Vec<RecordedCause>>,
     /// The events, each with the ID of the process that recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
     /// The final logs of failed clones.
@@ -139,6 +142,7 @@ impl RecordedPeriod {
             }
             Ok(RecordedEntry::Traffic { at, values }) => add_samples(samples, None, at, values),
             Ok(RecordedEntry::Release(release)) => self.add_release(release),
+            Ok(RecordedEntry::Cause(cause)) => self.add_cause(cause),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
             Ok(RecordedEntry::FinalLogs(final_logs)) => self.final_logs.push(final_logs),
             Ok(RecordedEntry::Live(..)) => {}
@@ -146,6 +150,13 @@ impl RecordedPeriod {
             Err(error) if error.is_data() => {}
             Err(_) => self.damaged += 1,
         }
+    }
+
+    /// Adds a cause, in place of one that has the same second and source.
+    pub fn add_cause(&mut self, cause: RecordedCause) {
+        let known = self.causes.entry(cause.at).or_default();
+        known.retain(|other| other.source != cause.source);
+        known.push(cause);
     }
 
     /// Keeps the last result, with the time of the process that saw it first.

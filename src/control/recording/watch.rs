@@ -1,23 +1,19 @@
 //! Records what the control loop publishes anyway: the droplets, their metrics, the traffic,
-//! releases and events.
+//! releases, the likely cause and events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::Recorder;
 use super::entry::{
     LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease,
 };
 use super::files::HOUR_S;
 use super::writer::Entries;
-use super::{symptom, traffic};
-use crate::control::scaling::Outcome;
+use super::{CauseRecorder, RecordedCause, Recorder, symptom, traffic};
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
-use crate::model::cluster::{
-    DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
-};
+use crate::model::cluster::{DropletId, Health, Metric, Observation, Problem, Series, elapsed};
 
 /// How often a refresh is recorded while the cluster does not change.
 const REFRESH_INTERVAL_S: i64 = 120;
@@ -52,6 +48,7 @@ pub struct StateRecorder {
     /// The last recorded sample of each metric of the load balancer.
     traffic: BTreeMap<Metric, i64>,
     release: Option<RecordedRelease>,
+    causes: CauseRecorder,
     /// The pairs of hour and droplet ID for which the hour's file already describes the droplet.
     described: BTreeSet<(i64, u64)>,
     /// The droplets that have passed a health check, so that their boot explains no failure.
@@ -82,6 +79,10 @@ impl StateRecorder {
 
         let key = recorder.key(&cluster.spec.name, observation.account_id.as_deref());
         recorder.append(key, now, entries);
+
+        if let Some(cause) = RecordedCause::of_metrics(cluster) {
+            self.causes.record(&cause, cluster, recorder);
+        }
     }
 
     /// Records the droplets and the release again after the writer has lost a batch. The batch may
@@ -132,7 +133,6 @@ impl StateRecorder {
         let is_health_stale = is_balancer_unread(observation);
         let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
         let mut unchecked = Vec::new();
-        let mut removing = Vec::new();
         for member in &observation.members {
             let id = member.droplet.id;
             let was_healthy = self.once_healthy.contains(&id);
@@ -142,9 +142,6 @@ impl StateRecorder {
             let has_result = member.health == Health::Healthy || state == LaneState::Failing;
             if member.is_in_rotation() && (is_health_stale || !has_result) {
                 unchecked.push(id.0);
-            }
-            if is_being_removed(member, cluster) {
-                removing.push(id.0);
             }
         }
 
@@ -157,7 +154,6 @@ impl StateRecorder {
             droplets,
             symptoms: Some(symptom::sightings(cluster)),
             unchecked,
-            removing: Some(removing),
         }
     }
 
@@ -301,18 +297,6 @@ fn is_repetition(refresh: &RecordedRefresh, last: &RecordedRefresh) -> bool {
         && refresh.droplets == last.droplets
         && refresh.symptoms == last.symptoms
         && refresh.unchecked == last.unchecked
-        && refresh.removing == last.removing
-}
-
-fn is_being_removed(member: &Member, cluster: &ClusterState) -> bool {
-    if matches!(member.stage(), Stage::Finishing | Stage::Leaving | Stage::Abandoned) {
-        return true;
-    }
-    // A removal can fit between two refreshes.
-    let Some(operation) = &cluster.operation else { return false };
-    operation.kind.is_scale_down()
-        && operation.outcome.as_ref().is_none_or(Outcome::is_done)
-        && operation.droplets().any(|id| id == member.droplet.id)
 }
 
 fn insert_rounded(values: &mut ValuesBySecond, at: i64, metric: Metric, value: f64) {

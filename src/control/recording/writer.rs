@@ -1,7 +1,7 @@
 //! Appends entries from its own thread. If the disk is slow, full or missing, they are lost, which
 //! is reported once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use rustix::fs::{OFlags, statvfs};
 
+use super::RecordedCause;
 use super::entry::RecordedEntry;
 use super::files::{self, HOUR_S, RecordingKey, RecordingLimits};
 use crate::util::writer::WriterThread;
@@ -22,6 +23,9 @@ const QUEUE_LENGTH: usize = 256;
 
 /// The files are pruned whenever the size limit divided by this number has been written.
 const PARTS_OF_LIMIT: u64 = 100;
+
+/// How many causes are kept in memory. That is several hours of watching requests fail.
+const MAX_WITHHELD_CAUSES: usize = 1000;
 
 /// Entries, each with the time that decides about its file.
 pub(super) type Entries = Vec<(i64, RecordedEntry)>;
@@ -52,6 +56,8 @@ pub struct Recorder {
     /// The writer thread, which starts when the first entry is recorded.
     thread: OnceLock<Option<WriterThread<Batch>>>,
     losses: Arc<Losses>,
+    /// The causes that were only written without their private parts, the oldest first.
+    withheld: Mutex<VecDeque<(RecordingKey, RecordedCause)>>,
     /// The local time at the start, which no later change of a clock affects.
     started_at: i64,
     started: Instant,
@@ -68,6 +74,7 @@ impl Recorder {
             retention,
             thread: OnceLock::new(),
             losses: Arc::default(),
+            withheld: Mutex::default(),
             started_at: Timestamp::now().as_second(),
             started: Instant::now(),
             waits_for_disk: false,
@@ -118,6 +125,21 @@ impl Recorder {
         if !is_queued {
             self.losses.report("the disk is too slow");
         }
+    }
+
+    /// Keeps a cause that must not be written, so that this process can still show it.
+    pub(super) fn withhold(&self, key: RecordingKey, cause: RecordedCause) {
+        let mut withheld = self.withheld.lock().unwrap_or_else(PoisonError::into_inner);
+        if withheld.len() == MAX_WITHHELD_CAUSES {
+            withheld.pop_front();
+        }
+        withheld.push_back((key, cause));
+    }
+
+    /// Returns the causes of a cluster whose private parts only this process knows.
+    pub fn withheld_causes(&self, key: RecordingKey) -> Vec<RecordedCause> {
+        let withheld = self.withheld.lock().unwrap_or_else(PoisonError::into_inner);
+        withheld.iter().filter(|(of, _)| *of == key).map(|(_, cause)| cause.clone()).collect()
     }
 
     /// Waits up to `longest` for all entries to be written.

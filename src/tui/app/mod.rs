@@ -37,6 +37,7 @@ use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::Config;
 use crate::config::keymap::KeyAction;
+use crate::control::recording::RecordedCause;
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::{DropletId, Nonce, elapsed};
@@ -221,6 +222,14 @@ impl App {
         if has_live_changed && self.tab() != Tab::Live {
             self.reset_live();
         }
+    }
+
+    /// Returns the likely cause that the last frame has found in the logs, and its cluster.
+    pub fn logged_cause(&self) -> Option<(&RecordedCause, &ClusterState)> {
+        let cause = self.page()?.view.logged_cause()?;
+        // A group that is only watched has no recording, and is not among the clusters.
+        let cluster = self.latest.clusters.get(self.shared.settings.cluster)?;
+        Some((cause, cluster))
     }
 
     /// Returns what the current page sees.

@@ -25,7 +25,7 @@ use super::theme::colors::Background;
 use super::view::Task;
 use super::{App, Appearance, Options, export};
 use crate::config::Config;
-use crate::control::recording::Recorder;
+use crate::control::recording::{CauseRecorder, Recorder};
 use crate::control::worker::{AppState, Command, Reviews};
 use crate::io::logs::{LogReader, ParsedBatch, SummaryReader};
 use crate::io::ssh::retry_logins;
@@ -78,7 +78,8 @@ pub fn show(
     recorder: Option<Arc<Recorder>>,
     parse_command: CommandParser,
 ) -> Result<Closed, TuiError> {
-    let replay = recorder.and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
+    let replay =
+        recorder.clone().and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -93,7 +94,7 @@ pub fn show(
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    let mut event_loop = EventLoop { appearance, replay, ..event_loop };
+    let mut event_loop = EventLoop { appearance, replay, recorder, ..event_loop };
     if event_loop.replay.is_some() {
         event_loop.app.expect_past();
     }
@@ -123,6 +124,8 @@ struct EventLoop {
     logs: Option<mpsc::Receiver<ParsedBatch>>,
     live: Option<LiveFeed>,
     replay: Option<ReplayFeed>,
+    recorder: Option<Arc<Recorder>>,
+    causes: CauseRecorder,
     /// Whether the shell has the terminal.
     is_suspended: bool,
     needs_redraw: bool,
@@ -159,6 +162,8 @@ impl EventLoop {
             logs: None,
             live: None,
             replay: None,
+            recorder: None,
+            causes: CauseRecorder::default(),
             is_suspended: false,
             needs_redraw: true,
         }
@@ -193,6 +198,7 @@ impl EventLoop {
                 return Ok(TuiExit::Hangup);
             }
             self.request_what_is_shown();
+            self.record_logged_cause();
 
             let redraw_after = self.app.redraw_after();
             // These yield `Some(Some(…))` if the feed exists and has not ended.
@@ -304,6 +310,15 @@ impl EventLoop {
         self.run_tasks(tasks);
         if let Some(replay) = &mut self.replay {
             replay.request(self.app.replay_request());
+        }
+    }
+
+    /// Only the interface reads the logs, so the control loop cannot record what they show.
+    fn record_logged_cause(&mut self) {
+        if let Some(recorder) = &self.recorder
+            && let Some((cause, cluster)) = self.app.logged_cause()
+        {
+            self.causes.record(cause, cluster, recorder);
         }
     }
 

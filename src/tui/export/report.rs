@@ -6,7 +6,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::control::recording::{Incident, Lane, LaneState, Playback, restore_advice};
+use crate::control::recording::{Incident, Lane, LaneState, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{Metric, elapsed};
 use crate::tui::format::date;
@@ -81,10 +81,14 @@ fn add_headlines(
 }
 
 fn add_headline(text: &mut String, incident: &Incident, context: &Context) {
-    let title = escape(&incident.title);
-    let story = escape(&context.complete(restore_advice(&incident.story)));
     let time = date(incident.at, &context.options.zone);
-    let _ = writeln!(text, "**{title}.** {story} ({time})\n");
+    let sentences = format!("**{}.** {}", escape(&incident.summary()), escape(&incident.remarks));
+    let _ = writeln!(text, "{} ({time})\n", sentences.trim_end());
+
+    if let Some(message) = incident.log_message() {
+        // Unlike a fence, an indented block cannot be ended by its content.
+        let _ = writeln!(text, "The most frequent message of the logs:\n\n    {message}\n");
+    }
 }
 
 fn add_events<'a>(text: &mut String, events: impl Iterator<Item = &'a Event>, context: &Context) {

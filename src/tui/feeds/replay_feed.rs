@@ -176,6 +176,9 @@ impl PastReader {
         self.moment = request.moment;
         self.history = Arc::clone(&cluster.history);
         let (replay, incidents) = if has_new_data {
+            for cause in self.recorder.withheld_causes(key) {
+                self.recording.add_cause(cause);
+            }
             let replay = Playback::new(&self.recording, &self.history, self.recorder.run());
             let incidents = find_incidents(&self.recording, &replay, &cluster.policy, seen.at);
             (Arc::new(replay), Arc::new(incidents))

@@ -1,14 +1,13 @@
-//! Holds each sentence of a headline against the truth. A sentence that it does not know is a
-//! fault.
+//! Holds the title, the cause and each remark of an incident against the truth. A sentence that it
+//! does not know is a fault.
 //!
 //! Traffic has to match sample by sample. The times of droplets get the margins of their
 //! measurement.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
-use dropscale::control::recording::{Incident, closing_headline};
+use dropscale::control::recording::Incident;
 use jiff::Timestamp;
 use regex::Regex;
 
@@ -21,9 +20,8 @@ const LATE_S: i64 = STEP_S + 60 + STEP_S;
 /// How much of a gap a recording can miss: a quiet cluster is noted after two minutes and two
 /// polls.
 const BLIND_S: i64 = 240;
-/// How far back a headline looks for removals and for a rise, and how far ahead for a failed
-/// droplet.
-const REMOVAL_S: i64 = 16 * 60;
+/// How long before an incident a rise in traffic can have started, and how long after it a rollback
+/// can last.
 const RISE_S: i64 = 3600;
 const AFTERMATH_S: i64 = 1800;
 
@@ -34,9 +32,8 @@ const WHO: &str = "((?:all )?[0-9]+ droplets|web[-a-z0-9]+(?:(?:, | and )web[-a-
 const TIME: &str = "([0-9]+ (?:second|minute)s?|2h(?: [0-9]+m)?)";
 const FAILED: &str = "(failed its health check|failed their health checks|went off)";
 
-const LATER: &str = "After that had ended, ";
-
-static NEW_NAME: LazyLock<Regex> = LazyLock::new(|| Regex::new("([Aa]|[Tt]he) new web").unwrap());
+const CAUSES: &str = "all causes";
+const WRONG_CAUSES: &str = "wrong causes";
 
 /// How often each form of a claim was checked.
 pub type Tally = BTreeMap<&'static str, usize>;
@@ -47,36 +44,28 @@ thread_local! {
 
 /// Returns what is wrong with the headlines of a night.
 pub fn check(truth: &Truth, morning: &mut Morning, tally: &mut Tally) -> Vec<String> {
-    let mut headlines: Vec<(String, Period)> =
-        morning.incidents.iter().map(|it| (it.headline(), period(it))).collect();
-    if headlines.is_empty() {
-        headlines.push((morning.headlines().replacen("  ", ". ", 1), truth.night));
-    }
-
     let mut faults = missed_outages(truth, &morning.incidents);
-    for (headline, period) in headlines {
-        // A name stands for any droplet that has had it.
-        let headline = NEW_NAME.replace_all(&headline, "web");
-        let mut checker = Checker { truth, tally, period, starts: Vec::new(), harm_ends: None };
-        for (index, sentence) in headline.trim_end_matches('.').split(". ").enumerate() {
-            let is_true =
-                if index == 0 { checker.title(sentence) } else { checker.sentence(sentence) };
-            if !is_true {
-                faults.push(format!(
-                    "false or unknown in {:?}: {sentence}",
-                    period.map(|at| at - truth.night[0])
-                ));
-            }
-        }
+    if morning.incidents.is_empty() {
+        let calm = morning.headlines();
+        let (title, remarks) = calm.split_once("  ").unwrap_or((&calm, ""));
+        let mut checker = Checker { truth, tally, period: truth.night };
+        faults.extend(checker.find_faults(title, None, remarks));
     }
-
-    let closing = closing_headline(&morning.incidents, Timestamp::UNIX_EPOCH).unwrap_or_default();
-    if closing.contains("stayed below")
-        && morning.incidents.iter().any(|it| it.title.starts_with("Errors"))
-    {
-        faults.push(format!("the closing notification denies errors: {closing}"));
+    for incident in morning.incidents.iter() {
+        let mut checker = Checker { truth, tally, period: period(incident) };
+        faults.extend(checker.find_faults(&incident.title, incident.cause(), &incident.remarks));
     }
     faults
+}
+
+/// Returns true if at most one cause in twenty was wrong, which is also the limit for the headline.
+pub fn are_wrong_causes_rare(tally: &Tally) -> bool {
+    let [all, wrong] = [CAUSES, WRONG_CAUSES].map(|key| tally.get(key).copied().unwrap_or(0));
+    wrong <= all.div_ceil(20)
+}
+
+pub fn is_true_cause(truth: &Truth, incident: &Incident, cause: &str) -> bool {
+    Checker { truth, tally: &mut Tally::new(), period: period(incident) }.cause(cause)
 }
 
 fn period(incident: &Incident) -> Period {
@@ -160,18 +149,31 @@ struct Checker<'a> {
     tally: &'a mut Tally,
     /// The time that the headline is about. The title's durations have to fit into it.
     period: Period,
-    /// When the subject of the title can have started.
-    starts: Vec<Period>,
-    /// When the errors or slow responses of the title can have ended.
-    harm_ends: Option<Period>,
 }
 
 impl Checker<'_> {
+    fn find_faults(&mut self, title: &str, cause: Option<&str>, remarks: &str) -> Vec<String> {
+        let mut untrue = Vec::new();
+        if !self.title(title) {
+            untrue.push(title);
+        }
+        if let Some(cause) = cause
+            && !self.is_acceptable_cause(cause)
+        {
+            untrue.push(cause);
+        }
+        let sentences = remarks.trim_end_matches('.').split_terminator(". ");
+        untrue.extend(sentences.filter(|sentence| !self.remark(sentence)));
+
+        let period = self.period.map(|at| at - self.truth.night[0]);
+        untrue.iter().map(|text| format!("false or unknown in {period:?}: {text}")).collect()
+    }
+
     /// Returns the groups of a pattern, if it matches the whole text.
     fn read<const N: usize>(&mut self, text: &str, pattern: &'static str) -> Option<[String; N]> {
         let compile = || {
             let full = pattern.replace("WHO", WHO).replace("TIME", TIME).replace("FAILED", FAILED);
-            Regex::new(&format!("^{}$", full.replace("NUMBER", "([0-9.]+)"))).unwrap()
+            Regex::new(&format!("^(?:{})$", full.replace("NUMBER", "([0-9.]+)"))).unwrap()
         };
         let found = PATTERNS
             .with_borrow_mut(|all| all.entry(pattern).or_insert_with(compile).captures(text))?;
@@ -248,7 +250,6 @@ impl Checker<'_> {
             return true;
         }
 
-        self.starts = vec![[self.period[0]; 2]];
         if let Some([max, time]) = self.read(
             text,
             "Autoscaling hit the maximum of NUMBER droplets for (?:at least )?TIME(?: so far)?",
@@ -282,13 +283,6 @@ impl Checker<'_> {
         let bad_s = |samples: &[TrafficSample], limit| {
             samples.iter().filter(|it| value(it) > limit).map(|_| STEP_S).sum::<i64>()
         };
-        let first_certain = all.iter().find(|it| value(it) > must).map_or(i64::MAX, |it| it.at);
-        let possible = all.iter().filter(|it| value(it) > may && it.at <= first_certain);
-        self.starts = possible.map(|it| [it.at - STEP_S, it.at]).collect();
-        let last_above = |limit| samples.iter().rfind(|it| value(it) > limit).map(|it| it.at);
-        let latest_end = if at_least.is_empty() { last_above(may) } else { None };
-        let earliest_end = last_above(must).unwrap_or(self.period[0]);
-        self.harm_ends = Some([earliest_end, latest_end.unwrap_or(self.period[1]) + STEP_S]);
 
         let runs = all.chunk_by(|a, b| {
             (value(a) > may) == (value(b) > may) && (value(a) > must) == (value(b) > must)
@@ -310,9 +304,6 @@ impl Checker<'_> {
     fn failed_droplets(&mut self, who: &str, fact: fn(u64) -> Fact, rest: &str) -> bool {
         let truth = self.truth;
         let near = self.widened(LATE_S, 0);
-        let failures =
-            truth.ids().flat_map(|id| truth.touching(fact(id), [near[0], self.period[0] + TICK_S]));
-        self.starts = failures.map(|[start, _]| [start; 2]).collect();
 
         let each =
             rest.strip_prefix("among them ").map_or_else(|| format!("{who} {rest}"), str::to_owned);
@@ -371,62 +362,88 @@ impl Checker<'_> {
             })
     }
 
-    fn sentence(&mut self, text: &str) -> bool {
-        for lead in ["Before that, ", "At the same time, ", "Then ", LATER, "Also, "] {
-            if let Some(clauses) = text.strip_prefix(lead) {
-                *self.tally.entry(lead).or_default() += 1;
-                return clauses.split(", and ").all(|clause| self.clause(lead, clause));
-            }
+    /// The metrics cannot always tell an overload from a slow database. A guess that says so may be
+    /// wrong, but only rarely.
+    fn is_acceptable_cause(&mut self, text: &str) -> bool {
+        *self.tally.entry(CAUSES).or_default() += 1;
+        if self.cause(text) {
+            return true;
         }
+        println!("Wrong: {text}");
+        *self.tally.entry(WRONG_CAUSES).or_default() += 1;
+        text.starts_with("the cluster was probably ") || text.ends_with(", maybe for a database")
+    }
+
+    /// Returns true if the cause was there during the incident.
+    fn cause(&mut self, text: &str) -> bool {
+        let truth = self.truth;
+        let near = self.widened(LATE_S, STEP_S);
+        let was = |fact| !truth.touching(fact, near).is_empty();
+
+        if let Some([version]) = self.read(text, "([a-z]+) was rejected") {
+            return self.was_rejected(&version) && self.was_released_before(&version);
+        }
+        if let Some([version]) = self.read(text, "the release of ([a-z]+) may have been the cause")
+        {
+            return self.was_released_before(&version);
+        }
+        if let Some([who]) = self.read(text, "WHO may have been failing") {
+            return self
+                .holds_for(&who, |id| was(Fact::AnswersErrors(id)) || was(Fact::Unhealthy(id)));
+        }
+        if let Some([who]) = self.read(text, "errors (?:began|rose) when WHO joined") {
+            let is_new = |at| is_within(at, self.widened(10 * STEP_S + LATE_S, 0));
+            return self.holds_for(&who, |id| truth.created_at(id).is_some_and(is_new));
+        }
+        if let Some([from, to]) =
+            self.read(text, "traffic rose from NUMBER to NUMBER requests a second")
+        {
+            let samples = truth.samples(self.widened(RISE_S, STEP_S));
+            let rates = || samples.iter().map(|it| it.requests_per_s);
+            return rates().any(|rate| rate <= number(&from) * 1.1)
+                && rates().any(|rate| rate >= number(&to) * 0.9);
+        }
+        if let Some([max]) =
+            self.read(text, "the cluster was (?:probably )?full at the maximum of NUMBER")
+        {
+            return max == truth.max.to_string() && was(Fact::AtMaximum) && was(Fact::Overloaded);
+        }
+        if self.says(
+            text,
+            "the cluster (?:was overloaded|was probably overloaded|had too few droplets)",
+        ) {
+            return was(Fact::Overloaded);
+        }
+        if self.says(
+            text,
+            "all droplets seemed to wait, maybe for a database|more droplets did not help",
+        ) {
+            return was(Fact::DatabaseTrouble);
+        }
+        if self.says(text, "the application or its database may have stopped") {
+            let mut served =
+                truth.ids().filter(|id| was(Fact::Serves(*id)) && was(Fact::Unhealthy(*id)));
+            return served.next().is_some();
+        }
+        false
+    }
+
+    /// Returns true if a person had asked for the release before the visitors started to suffer.
+    fn was_released_before(&self, version: &str) -> bool {
+        let mut samples = self.truth.samples(self.period).into_iter();
+        let first_errors = samples.find(|it| it.error_percent > ERROR_PERCENT);
+        let latest = first_errors.map_or(self.period[1], |it| it.at);
+        self.truth.release.is_some_and(|(at, name)| name == version && at <= latest)
+    }
+
+    fn remark(&mut self, text: &str) -> bool {
         if text.starts_with("Slow responses") {
             return self.slowness_beside_errors(text);
         }
-        for pattern in ["There was (.+)", "The recording starts then, and shows (.+)"] {
-            if let Some([denials]) = self.read(text, pattern) {
-                return self.denials(&denials);
-            }
+        if let Some([denials]) = self.read(text, "The recording starts then, and shows (.+)") {
+            return denials.split(" and ").all(|denial| self.denial(denial));
         }
-        if let Some([denials]) = self.read(text, "Nothing stands out: (.+)") {
-            let near = self.widened(BLIND_S - TICK_S, -BLIND_S);
-            let none_left = self
-                .truth
-                .ids()
-                .filter_map(|id| self.truth.deleted_at(id))
-                .all(|at| !is_within(at, near));
-            return none_left && self.denials(&denials);
-        }
-        if let Some([who]) = self.read(text, "The errors ended after WHO (?:was|were) taken out") {
-            let (truth, near) = (self.truth, self.widened(0, BLIND_S));
-            let Some([earliest_end, _]) = self.harm_ends else { return false };
-            let errors = [self.starts.last().map_or(near[0], |[_, at]| *at), earliest_end];
-            let mut additions = truth.ids().filter_map(|id| truth.created_at(id));
-            return !additions.any(|at| is_within(at, errors))
-                && self.holds_for(&who, |id| {
-                    truth.periods(Fact::Serves(id)).iter().any(|[_, end]| is_within(*end, near))
-                });
-        }
-        if self.says(text, "Autoscaling changed nothing") {
-            let truth = self.truth;
-            let own = truth.ids().filter(|id| !truth.deleted_by_hand.contains(id));
-            let mut changes =
-                own.flat_map(|id| [truth.created_at(id), truth.deleted_at(id)]).flatten();
-            return !changes.any(|at| is_within(at, self.widened(STEP_S, 0)));
-        }
-        if let Some([version]) =
-            self.read(text, "dropscale rejected ([a-z]+) and rolled back to web-snapshot")
-        {
-            return self.was_rejected(&version);
-        }
-        if let Some([added, removed]) = self.read(text, "dropscale added WHO(?: and removed WHO)?")
-        {
-            let is_added = |id| {
-                self.truth.created_at(id).is_some_and(|at| is_within(at, self.widened(0, TICK_S)))
-            };
-            return self.holds_for(&added, is_added)
-                && (removed.is_empty()
-                    || self.clause("", &format!("dropscale removed {removed}")));
-        }
-        self.measurement(text).unwrap_or_else(|| self.clause("", text))
+        self.measurement(text).unwrap_or(false)
     }
 
     /// The sentence has the form of a title, and has to be true for a period that overlaps the
@@ -448,32 +465,12 @@ impl Checker<'_> {
 
         *self.tally.entry("Slow responses, beside errors").or_default() += 1;
         pairs(starts, ends).any(|(start, end)| {
-            Checker {
-                truth,
-                tally: &mut Tally::new(),
-                period: [start, end],
-                starts: Vec::new(),
-                harm_ends: None,
-            }
-            .title(text)
+            Checker { truth, tally: &mut Tally::new(), period: [start, end] }.title(text)
         })
     }
 
     /// Checks a sentence about the metrics, or about their absence.
     fn measurement(&mut self, text: &str) -> Option<bool> {
-        if let Some([until]) = self.read(text, "Errors stayed below 5%( up to the last sample)?") {
-            let end = if until.is_empty() {
-                self.period[1]
-            } else {
-                self.period[1].min(self.truth.night[1] - 1)
-            };
-            return Some(
-                self.truth
-                    .samples([self.period[0] - STEP_S, end])
-                    .iter()
-                    .all(|it| it.error_percent <= ERROR_PERCENT),
-            );
-        }
         if let Some([peak]) = self.read(text, "Errors reached NUMBER%") {
             return Some(self.is_peak(&peak, |it| it.error_percent));
         }
@@ -516,29 +513,12 @@ impl Checker<'_> {
         (claimed_s - self.truth.seconds(Fact::Unrecorded, self.period)).abs() <= margin_s
     }
 
-    fn denials(&mut self, text: &str) -> bool {
-        text.replace(" and ", ", ").split(", ").all(|denial| self.denial(denial))
-    }
-
     fn denial(&mut self, text: &str) -> bool {
-        let truth = self.truth;
         if self.says(text, "no failed droplet") {
             return self.no_droplet_failed();
         }
-        if self.says(text, "no lasting errors") {
-            return self.samples(0).iter().all(|it| it.error_percent <= ERROR_PERCENT);
-        }
-        if self.says(text, "no release") {
-            let released =
-                truth.versions.iter().filter(|(_, name)| ["good", "bad"].contains(&name.as_str()));
-            let canary_at = released.filter_map(|(id, _)| truth.created_at(*id)).min();
-            return canary_at.is_none_or(|at| !is_within(at, self.widened(LATE_S, 0)));
-        }
-        let samples = self.samples(RISE_S);
-        let rises = |low: &TrafficSample| {
-            samples.iter().any(|it| it.at > low.at && it.requests_per_s > low.requests_per_s * 1.25)
-        };
-        self.says(text, "no rise in traffic") && !samples.iter().any(rises)
+        self.says(text, "no lasting errors")
+            && self.samples(0).iter().all(|it| it.error_percent <= ERROR_PERCENT)
     }
 
     /// A shorter failure can lie between the two samples that the service reads.
@@ -563,101 +543,5 @@ impl Checker<'_> {
         all.filter(|(at, name)| name == kind && is_within(*at, self.period))
             .map(|(at, _)| *at)
             .collect()
-    }
-
-    /// Returns true if something that happened within a period fits its place in the story.
-    fn is_in_order(&self, lead: &str, [from, to]: Period) -> bool {
-        let mut starts = self.starts.iter();
-        match lead {
-            "Before that, " => starts.any(|[_, latest]| from <= latest + 60),
-            "Then " => {
-                starts.any(|[earliest, _]| to >= earliest - 60)
-                    && self.harm_ends.is_none_or(|[_, latest]| from <= latest + 60)
-            }
-            LATER => self.harm_ends.is_some_and(|[earliest, _]| to >= earliest - 60),
-            "At the same time, " => starts.any(|[earliest, latest]| {
-                from <= latest + LATE_S + STEP_S && to >= earliest - LATE_S - STEP_S
-            }),
-            _ => true,
-        }
-    }
-
-    fn clause(&mut self, lead: &str, text: &str) -> bool {
-        let truth = self.truth;
-        let near = self.widened(LATE_S + STEP_S, TICK_S);
-        if let Some([who, verb, count]) = self.read(text, "WHO FAILED(?: NUMBER times)?") {
-            return self.holds_for(&who, |id| {
-                let failures = truth.unplanned(failure(&verb), id, near);
-                failures.iter().filter(|[start, _]| self.is_in_order(lead, [*start; 2])).count()
-                    >= count.parse().unwrap_or(1)
-            });
-        }
-        // The cause is marked as a guess, so only the harm has to be true.
-        if self.says(text, "the droplets had CPU to spare, so they may have been waiting for a .+")
-        {
-            let samples = truth.samples(near);
-            return samples.iter().any(|it| it.error_percent > 5.0 || it.response_ms > SLOW_MS);
-        }
-        if let Some([from, to]) = self.read(text, "requests rose from NUMBER/s to NUMBER/s") {
-            let samples = truth.samples(self.widened(RISE_S, 0));
-            let Some(peak) = samples.iter().rfind(|it| is_rounded(&to, it.requests_per_s)) else {
-                return false;
-            };
-            let earlier = samples.iter().filter(|it| it.at < peak.at);
-            let was_low = earlier.clone().any(|it| {
-                (it.requests_per_s - number(&from)).abs() <= 0.5 + it.requests_per_s * 0.06
-            });
-            let mut climbs = samples.windows(2).filter(|it| {
-                it[0].requests_per_s < number(&from) * 1.3
-                    && it[1].requests_per_s > number(&from) * 1.1
-            });
-            return was_low && climbs.any(|it| self.is_in_order(lead, [it[0].at, it[1].at]));
-        }
-        if let Some([max]) = self.read(text, "autoscaling hit the maximum of NUMBER droplets") {
-            let periods = truth.touching(Fact::AtMaximum, near);
-            return max == truth.max.to_string()
-                && periods.iter().any(|it| self.is_in_order(lead, *it));
-        }
-        if let Some([version]) = self.read(text, "the release of ([a-z]+) started") {
-            // It waits for an operation that is running.
-            let canaries = truth.versions.iter().filter(|(_, name)| **name == version);
-            let latest = canaries
-                .filter_map(|(id, _)| truth.created_at(*id))
-                .min()
-                .unwrap_or(truth.night[1]);
-            return truth.release.is_some_and(|(at, name)| {
-                name == version && self.is_in_order(lead, [at - 60, latest])
-            });
-        }
-        if let Some([kind, count]) = self.read(text, "(?:an? )?([-a-z ]+) failed(?: NUMBER times)?")
-        {
-            let times = self.failed_operations(&kind);
-            return times.iter().filter(|at| self.is_in_order(lead, [**at; 2])).count()
-                >= count.parse().unwrap_or(1);
-        }
-        self.departure(lead, text)
-    }
-
-    fn departure(&mut self, lead: &str, text: &str) -> bool {
-        let truth = self.truth;
-        let near = self.widened(REMOVAL_S + BLIND_S, AFTERMATH_S + BLIND_S);
-        let deleted_at = |id| truth.deleted_at(id).filter(|at| is_within(*at, near));
-        if let Some([who]) = self.read(text, "dropscale removed WHO") {
-            // The deletion is the last step of a removal.
-            let is_removed =
-                |id| deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at - BLIND_S, at]));
-            return self
-                .holds_for(&who, |id| is_removed(id) && !truth.deleted_by_hand.contains(&id));
-        }
-        if let Some([who]) = self.read(text, "WHO (?:was|were) deleted") {
-            return self.holds_for(&who, |id| {
-                deleted_at(id).is_some_and(|at| self.is_in_order(lead, [at; 2]))
-            });
-        }
-        let Some([who]) = self.read(text, "WHO stopped serving") else { return false };
-        self.holds_for(&who, |id| {
-            let mut ends = truth.periods(Fact::Serves(id)).iter().map(|[_, end]| *end);
-            ends.any(|at| is_within(at, near) && self.is_in_order(lead, [at; 2]))
-        })
     }
 }

@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use dropscale::cluster::DropletId;
 use dropscale::control::recording::closing_headline;
-use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::Traffic;
 
 use super::{CONFIG, Night, SCENARIO};
@@ -33,64 +31,6 @@ async fn report(
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn a_scale_down_before_errors_is_named() {
-    let config = CONFIG.replace("min = 4", "min = 3").replace("cpu = 60", "cpu = 80");
-    let night = Night::new(SCENARIO, &config, 1);
-    night.pass(1).await;
-    night.request(Change::Down(Selection::Count(1))).await;
-    night.pass(3).await;
-    report(&night, 8, 170.0, 0.27, 0.1).await;
-    report(&night, 4, 170.0, 0.0, 0.1).await;
-    let headlines = night.morning().await.headlines();
-    assert_tells(
-        &headlines,
-        &["27%", "dropscale removed web003"],
-        &["stands out", "changed nothing"],
-    );
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn errors_that_end_with_a_take_out_name_the_droplet() {
-    for (minutes_after, is_the_end) in [(0, true), (14, false)] {
-        let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 3"), 1);
-        report(&night, 4, 170.0, 0.0, 0.1).await;
-        report(&night, 7, 170.0, 0.25, 0.1).await;
-        let id =
-            night.world.with(|world| world.droplets().find(|it| it.name == "web001").unwrap().id);
-        night.request(Change::Detach(DropletId(id))).await;
-        report(&night, minutes_after, 170.0, 0.25, 0.1).await;
-        report(&night, 10, 170.0, 0.0, 0.1).await;
-
-        let headlines = night.morning().await.headlines();
-        let ending = "ended after web001 was taken out";
-        if is_the_end {
-            assert_tells(&headlines, &[ending], &["no failed droplet"]);
-        } else {
-            assert_tells(&headlines, &["web001 stopped serving"], &[ending]);
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn a_slow_climb_is_a_rise_in_traffic() {
-    let night = Night::new(SCENARIO, CONFIG, 1);
-    report(&night, 6, 100.0, 0.0, 0.1).await;
-    for step in 1..=27 {
-        report(&night, 2, 100.0 + f64::from(step) * 10.0, if step > 24 { 0.1 } else { 0.0 }, 0.1)
-            .await;
-    }
-    report(&night, 4, 370.0, 0.0, 0.1).await;
-    assert_tells(
-        &night.morning().await.headlines(),
-        &["Before that, requests rose from 100/s to 370/s"],
-        &["no rise"],
-    );
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
 async fn errors_late_in_a_long_time_at_the_maximum_are_not_denied() {
     let night = Night::new(SCENARIO, &CONFIG.replace("max = 6", "max = 4"), 1);
     night.world.with(|world| world.set_load_factor(1.9));
@@ -99,9 +39,9 @@ async fn errors_late_in_a_long_time_at_the_maximum_are_not_denied() {
     night.world.with(|world| world.set_load_factor(1.0));
     report(&night, 10, 170.0, 0.0, 0.1).await;
     let mut morning = night.morning().await;
-    assert_tells(&morning.headlines(), &["hit the maximum", "40%"], &["stayed below"]);
+    assert_tells(&morning.headlines(), &["hit the maximum", "40%"], &[]);
     let closing = closing_headline(&morning.incidents, morning.incidents[0].at).unwrap();
-    assert_tells(&closing, &["hit the maximum", "40%"], &["stayed below"]);
+    assert_tells(&closing, &["Errors for 4 minutes, up to 40%"], &[]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,7 @@
 //! Nights with different answers. The real worker scales and records each one in virtual time, and
 //! Events is opened afterwards.
 
+mod causes;
 mod checker;
 mod denials;
 mod frames;
@@ -242,7 +243,7 @@ fn compare(name: &str, mut morning: Morning) -> Screen {
         screen.resize(width, height);
         println!("{name}\n{}", screen.text());
         assert_eq!(find_repetition(&screen.text()), None);
-        incidents.last().inspect(|last| screen.expect(&format!(" {}  ", last.title)));
+        incidents.last().inspect(|last| screen.expect(&format!(" {}", last.title)));
     }
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(format!("night_{name}"), headlines);
@@ -401,36 +402,6 @@ async fn a_flapping_droplet() {
         night.change("web002", 8, |world, id| world.set_unhealthy(id, false)).await;
     }
     night.check("flapping").await.expect("1 incident ");
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn a_clone_with_the_name_of_a_deleted_one_is_called_new() {
-    let night = Night::start("").await;
-    night.change("web001", 4, |world, id| world.set_errors(id, true)).await;
-    night.change("web002", 14, World::delete_by_hand).await;
-    night.change("web001", 8, |world, id| world.set_errors(id, false)).await;
-
-    let headlines = night.morning().await.headlines();
-    assert!(headlines.contains("added a new web002"), "{headlines}");
-    assert!(headlines.contains(". web002 was deleted"), "{headlines}");
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn the_title_of_an_incident_counts_the_droplets_that_its_story_names() {
-    let night = Night::start("").await;
-    night.record_programs();
-    night.pass(1).await;
-    night.change("web002", 2, World::toggle_runaway).await;
-    night.change("web-base", 7, |world, _| world.set_load_factor(1.4)).await;
-    night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
-    night.change("web002", 8, |world, id| world.set_errors(id, false)).await;
-
-    let morning = night.morning().await;
-    let Incident { story, added, .. } = morning.incidents.last().unwrap();
-    let names = story.split(". ").find_map(|sentence| sentence.strip_prefix("dropscale added "));
-    assert_eq!(*added, names.unwrap_or_default().matches("web").count(), "{story}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use crossterm::event::KeyCode;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
-use dropscale::scaling::{RollingTask, Selection};
+use dropscale::scaling::RollingTask;
 use futures::future::BoxFuture;
 
 use super::*;
@@ -46,7 +46,7 @@ async fn a_release_and_its_rejection_are_told_once_and_with_the_reason() {
 
     let mut screen = night.present().screen;
     screen.keys("i");
-    screen.expect("% (web-v3 was rejected)");
+    screen.expect("%: web-v3 was rejected");
     for list in night.both_lists().await {
         assert_eq!(list.matches("Release of web-v3 by ").count(), 1, "{list}");
         assert!(list.contains(" failed: ") && list.contains("server errors"), "{list}");
@@ -78,16 +78,15 @@ async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
     let mut present = night.present();
     let headlines = present.headlines();
     let [first, second] = &present.incidents[..] else { panic!("{}", present.screen.text()) };
-    assert!(first.story.contains("web002 stopped serving"), "{headlines}");
-    assert!(!first.story.contains("web-v3") && !headlines.contains("bursts"), "{headlines}");
-    assert!(second.story.contains("rejected web-v3"), "{headlines}");
-    assert!(!second.story.contains("web002"), "{headlines}");
+    assert_eq!(first.cause(), Some("web002 may have been failing"), "{headlines}");
+    assert_eq!(second.cause(), Some("web-v3 was rejected"), "{headlines}");
+    assert!(!headlines.contains("bursts"), "{headlines}");
     night.both_lists().await;
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn a_release_during_errors_stays_a_part_of_their_incident() {
+async fn a_release_during_errors_is_a_step_of_their_incident_and_not_its_cause() {
     let night = Night::start("").await;
     night.change("web002", 6, |world, id| world.set_errors(id, true)).await;
     night.request(night.release("web-v3").unwrap()).await;
@@ -97,28 +96,9 @@ async fn a_release_during_errors_stays_a_part_of_their_incident() {
     let mut present = night.present();
     let headlines = present.headlines();
     assert_eq!(present.incidents.len(), 1, "{headlines}");
-    assert!(headlines.contains("the release of web-v3 started"), "{headlines}");
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn a_removal_is_only_blamed_while_no_other_cause_is_known() {
-    type Trouble = fn(&mut World, u64);
-    let cases: [(Trouble, bool); 3] = [
-        (|world, id| _ = world.power_off(id), false),
-        (|world, _| world.stall_database(true), false),
-        (|world, _| world.set_load_factor(1.8), true),
-    ];
-    for (trouble, is_blamed) in cases {
-        let night = Night::with_maximum(6).await;
-        night.request(Change::Down(Selection::Droplets(vec![night.id_of("web003")]))).await;
-        night.pass(6).await;
-        night.change("web001", 14, trouble).await;
-
-        let headlines = night.present().headlines();
-        assert!(!headlines.starts_with("No incident"), "{headlines}");
-        assert_eq!(headlines.contains("dropscale removed web003"), is_blamed, "{headlines}");
-    }
+    present.screen.resize(200, 60);
+    present.screen.expect("Release of web-v3 by ");
+    assert!(!headlines.contains("web-v3"), "{headlines}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,37 +130,6 @@ async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_in_the_headlin
         assert_eq!(problems.lines().filter(|row| !row.starts_with("│  ")).count(), 2, "{text}");
         assert_eq!(figure.find_iter(above).count(), 1, "{text}");
         assert!(!text.lines().next().unwrap().contains('✗'), "{text}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn a_failure_after_the_end_of_the_errors_is_told_as_later() {
-    let night = Night::start("").await;
-    night.change("web002", 6, |world, id| world.set_errors(id, true)).await;
-    night.change("web002", 6, |world, id| world.set_errors(id, false)).await;
-    night.change("web001", 1, |world, id| _ = world.power_off(id)).await;
-    night.change("web001", 10, |world, id| _ = world.power_on(id).unwrap()).await;
-
-    let headlines = night.present().headlines();
-    assert!(headlines.contains("After that had ended, web001 went off"), "{headlines}");
-}
-
-#[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
-async fn a_droplet_that_is_taken_out_only_gets_the_credit_if_none_was_added() {
-    for (max, has_credit) in [(4, true), (5, false)] {
-        let night = Night::with_maximum(max).await;
-        night.change("web002", 4, |world, id| world.set_errors(id, true)).await;
-        night.request(Change::Up(1)).await;
-        night.pass(6).await;
-        night.request(Change::Detach(night.id_of("web002"))).await;
-        night.pass(10).await;
-
-        let headlines = night.present().headlines();
-        let credit = "The errors ended after web002 was taken out";
-        assert_eq!(headlines.contains(credit), has_credit, "{headlines}");
-        assert_eq!(headlines.contains("web002 stopped serving"), !has_credit, "{headlines}");
     }
 }
 

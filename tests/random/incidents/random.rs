@@ -1,7 +1,8 @@
 //! Nights that nobody has scripted. A seed draws traffic, failures, people's changes and gaps.
 //!
-//! The real worker records two hours. Each sentence of each headline is then compared with the
-//! simulator's state. An unknown sentence fails, and so does an outage without an incident.
+//! The real worker records two hours. The title, the cause and the remarks of each incident are then
+//! compared with the simulator's state. An unknown sentence fails, and so does an outage without an
+//! incident.
 //! `DROPSCALE_TEST_SEEDS` takes ranges or single seeds, separated by commas.
 
 use std::sync::{Arc, Mutex};
@@ -310,6 +311,9 @@ impl Run {
             self.truth.note(at, Fact::Unmeasured);
             self.night.world.with(|world| self.monitor.lock().unwrap().excuse_delay(world));
         }
+        if troubles.iter().any(|it| matches!(it, Trouble::Errors(_) | Trouble::Slow(_))) {
+            self.truth.note(at, Fact::DatabaseTrouble);
+        }
         self.night.world.with(|world| self.truth.note_droplets(at, world));
         self.shared.lock().unwrap().troubles = troubles;
     }
@@ -363,10 +367,11 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
             }
         });
     }
-    for (claim, count) in tally {
+    for (claim, count) in &tally {
         println!("{count:6} {claim}");
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
+    assert!(checker::are_wrong_causes_rare(&tally), "too many guesses were wrong");
 }
 
 /// Prints times as seconds of the night.
@@ -407,19 +412,36 @@ async fn the_checker_finds_false_sentences_and_missing_incidents() {
     assert!(is_accepted(real.clone()));
 
     for lie in [
-        "Errors stayed below 5%.",
-        "There was no failed droplet.",
-        "There was no rise in traffic.",
-        "Autoscaling changed nothing.",
-        "dropscale removed web-base.",
+        "dropscale was not recording at that time.",
+        "The recording starts then, and shows no failed droplet.",
         "Nothing was recorded for 4 minutes of it.",
         "All is well.",
     ] {
         let mut incidents = real.clone();
-        lie.clone_into(&mut incidents[0].story);
+        lie.clone_into(&mut incidents[0].remarks);
         assert!(!is_accepted(incidents), "{lie}");
     }
     assert!(!checker::missed_outages(&truth, &[]).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_checker_finds_false_causes() {
+    let surge = Event { ticks: [15, 60], trouble: Trouble::Surge(6.0), droplet: 0 };
+    let (truth, morning, _) = Run::new(0).play(vec![surge]).await;
+    let incident = &morning.incidents[0];
+    assert!(checker::is_true_cause(&truth, incident, incident.cause().unwrap()));
+
+    for lie in [
+        "web-base may have been failing",
+        "bad was rejected",
+        "the release of good may have been the cause",
+        "all droplets seemed to wait, maybe for a database",
+        "traffic rose from 1 to 90000 requests a second",
+        "the moon was full",
+    ] {
+        assert!(!checker::is_true_cause(&truth, incident, lie), "{lie}");
+    }
 }
 
 #[test]

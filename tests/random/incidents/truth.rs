@@ -11,6 +11,9 @@ pub const TICK_S: i64 = 20;
 /// The load balancer takes a sample this often.
 pub const STEP_S: i64 = 120;
 
+/// The simulated droplets only answer this slowly if requests queue up.
+const OVERLOADED_P95_S: f64 = 0.4;
+
 pub type Period = [i64; 2];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,9 +25,15 @@ pub enum Fact {
     /// It is in the load balancer, no operation works on it, and it cannot answer.
     Broken(u64),
     Off(u64),
+    /// It answers requests with errors, although it passes its health check.
+    AnswersErrors(u64),
     /// A reboot has taken it out, or waits for its health check.
     Rebooting(u64),
     AtMaximum,
+    /// The droplets in the load balancer have more requests than they can answer in time.
+    Overloaded,
+    /// Something that all droplets share fails or is slow.
+    DatabaseTrouble,
     /// The service is stopped, or cannot reach the API.
     Unrecorded,
     /// The service gets no metrics, for that reason or another.
@@ -47,7 +56,6 @@ pub struct Truth {
     pub names: BTreeMap<u64, String>,
     pub facts: BTreeMap<Fact, Vec<Period>>,
     pub traffic: Vec<TrafficSample>,
-    pub deleted_by_hand: BTreeSet<u64>,
     /// The snapshot of each droplet.
     pub versions: BTreeMap<u64, String>,
     /// When a person asked for which release.
@@ -70,10 +78,16 @@ impl Truth {
         if world.droplets().count() >= self.max {
             self.note(at, Fact::AtMaximum);
         }
+        if world.balancers()[0].traffic.p95_s >= OVERLOADED_P95_S {
+            self.note(at, Fact::Overloaded);
+        }
         for droplet in world.droplets() {
             let id = droplet.id;
             self.note_identity(droplet, world);
             self.note(at, Fact::Exists(id));
+            if droplet.answers_errors {
+                self.note(at, Fact::AnswersErrors(id));
+            }
             if droplet.status() == "off" {
                 self.note(at, Fact::Off(id));
             }
@@ -102,14 +116,6 @@ impl Truth {
         if let Ok(droplet) = world.droplet(id) {
             self.note_identity(droplet, world);
             self.facts.entry(Fact::Exists(id)).or_insert_with(|| vec![[at, at]]);
-        }
-
-        // If its removal has started, dropscale may take the credit.
-        if world
-            .droplet(id)
-            .is_ok_and(|it| !it.tags.iter().any(|tag| tag.starts_with("dropscale:draining:")))
-        {
-            self.deleted_by_hand.insert(id);
         }
         world.delete_by_hand(id);
     }

@@ -10,7 +10,7 @@ use crate::model::cluster::Metric;
 pub struct Calm {
     /// Whether the recording, the health checks and the traffic metrics cover the whole period.
     pub is_complete: bool,
-    pub story: String,
+    pub details: String,
 }
 
 /// Describes the period from the start of a recording until now.
@@ -46,7 +46,7 @@ pub fn describe_calm(playback: &Playback, cluster: &ClusterState, period: [i64; 
     {
         sentences.push(format!("Response times reached {}.", Metric::ResponseTime.format(peak)));
     }
-    Calm { is_complete, story: sentences.join(" ") }
+    Calm { is_complete, details: sentences.join(" ") }
 }
 
 fn describe_gap(what: &str, seconds: i64) -> Option<String> {

@@ -63,13 +63,13 @@ impl Episode {
         }
     }
 
-    pub fn unmeasured_s(&self) -> i64 {
-        if let EpisodeKind::Harm { unmeasured_s, .. } = self.kind { unmeasured_s } else { 0 }
+    /// Returns true for errors and slow responses.
+    pub fn is_harm(&self) -> bool {
+        matches!(self.kind, EpisodeKind::Harm { .. })
     }
 
-    /// Returns true if the episode comes from health checks, whose results arrive late.
-    pub fn is_seen_late(&self) -> bool {
-        self.symptom() == Some(&Symptom::Unhealthy)
+    pub fn unmeasured_s(&self) -> i64 {
+        if let EpisodeKind::Harm { unmeasured_s, .. } = self.kind { unmeasured_s } else { 0 }
     }
 
     pub fn is_failed_droplet(&self) -> bool {
@@ -288,7 +288,7 @@ impl<'a> Moment<'a> {
 /// Returns true for the failed checks that arrive after a droplet is on again.
 fn is_left_from_power_off(facts: &RecordedFacts, episode: &Episode) -> bool {
     let before = facts.recording.refreshes.range(..episode.start).next_back();
-    episode.is_seen_late()
+    episode.symptom() == Some(&Symptom::Unhealthy)
         && episode.ending == Ending::Seen
         && episode.end - episode.start <= LAG_STEPS * facts.step_s
         && before.is_some_and(|(_, refresh)| {

@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
+use super::RecordedFacts;
 use super::coverage::OUTAGE_PERCENT;
 use super::episode::{Ending, Episode, EpisodeKind};
-use super::{RELEASE_STEPS, RecordedFacts, usual_value};
-use crate::model::cluster::{FEW_ERRORS, Metric, Sample};
+use crate::model::cluster::{FEW_ERRORS, Metric, Sample, median};
 use crate::model::policy::{LASTING_SAMPLES, is_far_slower};
 
 /// A single sample with this share of errors is an incident.
@@ -17,6 +17,9 @@ pub const NOTICED_MS: f64 = 1000.0;
 const SEVERE_MS: f64 = 5000.0;
 /// The share of requests that take longer than the reported response time, a 95th percentile.
 const SLOWER_SHARE: f64 = 0.05;
+
+/// How many earlier samples give the usual response time.
+const USUAL_SAMPLES: usize = 30;
 
 /// The most steps between two samples that do not count as a gap.
 const MAX_STEPS_APART: i64 = 3;
@@ -60,14 +63,13 @@ pub fn slowness(facts: &RecordedFacts) -> Vec<Episode> {
 
 /// Returns for each response time whether it is slow, compared with the usual ones before it.
 fn mark_slow(samples: &[Sample]) -> Vec<bool> {
-    let window = usize::try_from(RELEASE_STEPS).unwrap_or_default();
     let mut are_slow = Vec::new();
     let mut usual = Vec::<Sample>::new();
 
     for sample in samples {
-        let recent = &usual[usual.len().saturating_sub(window)..];
-        let is_slower =
-            usual_value(recent).is_some_and(|usual_ms| is_far_slower(sample.value, usual_ms));
+        let recent = &usual[usual.len().saturating_sub(USUAL_SAMPLES)..];
+        let usual_ms = median(recent.iter().map(|sample| sample.value));
+        let is_slower = usual_ms.is_some_and(|usual_ms| is_far_slower(sample.value, usual_ms));
         let is_slow = is_slower || sample.value >= SEVERE_MS;
         are_slow.push(is_slow);
 

@@ -1,20 +1,19 @@
-//! Incidents: problems that are close in time, told in the order in which they happened. A
-//! recording cannot prove a cause, so none is claimed.
+//! Incidents: problems that are close in time. Each has a title, the likely cause that the headline
+//! named while it lasted, and its steps. No cause is inferred from the order of the steps.
 //!
-//! `episode` and `harm` find the single problems, and this file groups them. `response` and `rise`
-//! find what changed meanwhile, and `coverage` what was not measured. `phrase`, `title`, `headline`
-//! and `steps` put that into words, `retold` finds the events that say the same, and `calm` describes
-//! a recording without incidents.
+//! `episode` and `harm` find the single problems, and this file groups them. `explanation` chooses
+//! among the recorded causes, and `coverage` knows what was not measured. `phrase`, `title`, `remarks`
+//! and `steps` have the words, `retold` finds the events that say the same, and `calm` describes a
+//! recording without incidents.
 
 mod calm;
 mod coverage;
 mod episode;
+mod explanation;
 mod harm;
-mod headline;
 mod phrase;
-mod response;
+mod remarks;
 mod retold;
-mod rise;
 mod steps;
 mod title;
 
@@ -25,19 +24,19 @@ use jiff::Timestamp;
 pub(crate) use self::calm::describe_calm;
 use self::coverage::Coverage;
 use self::episode::{Ending, Episode, EpisodeKind, find_episodes};
-use self::headline::Story;
-use self::response::{Operations, Response};
+use self::explanation::Explanation;
 use self::retold::Retold;
 use self::title::Title;
 use super::entry::{RecordedEvent, RecordedRelease, ReleaseResult, time};
 use super::{Lane, Playback, RecordedPeriod};
 use crate::control::worker::Event;
-use crate::model::cluster::{DropletId, Metric, Sample, median};
+use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
 
-/// How many seconds of the recording before an incident are read, because its story can use them.
-pub(crate) const STORY_BEFORE_S: i64 = 2 * 3600;
+/// How many seconds of the recording before an incident are read, to know its start and the usual
+/// response time.
+pub(crate) const LEAD_UP_S: i64 = 2 * 3600;
 
 // Times are counted in steps of the metrics, which are two minutes at DigitalOcean.
 
@@ -46,16 +45,14 @@ const JOIN_STEPS: i64 = 5;
 /// The most steps between two problems of one droplet in an incident. Also the longest that any
 /// problem but errors keeps an incident open, because a droplet can be off for a week.
 const LONG_STEPS: i64 = 15;
-/// How many steps before an incident an anomaly is still mentioned in its story. `RELEASE_STEPS` is
-/// the same limit for the end of a release.
-const ANOMALY_STEPS: i64 = 8;
-const RELEASE_STEPS: i64 = 30;
+/// How many steps before an incident an anomaly or a release still becomes one of its steps.
+const EARLY_SIGN_STEPS: i64 = 8;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Incident {
     /// The time from the first sign of trouble to the last response to it.
     pub period: [Timestamp; 2],
-    /// The time that the headline is about. A long problem outlasts `period`.
+    /// The time that the title is about. A long problem outlasts `period`.
     pub examined: [Timestamp; 2],
     /// When the first problem started.
     pub at: Timestamp,
@@ -65,19 +62,14 @@ pub struct Incident {
     pub level: Level,
     /// What users suffered and for how long, or else what failed.
     pub title: String,
-    /// The other sentences of the headline.
-    pub story: String,
+    /// Whole sentences about what the title leaves open, such as a part that was not observed.
+    pub remarks: String,
     /// The droplets that stood out, the most important first.
     pub droplets: Vec<DropletId>,
     /// What happened, the earliest first.
     pub steps: Vec<IncidentStep>,
     pub is_ongoing: bool,
-    /// How many droplets were added, taken out and deleted. `story` is about the same ones.
-    pub added: usize,
-    pub taken_out: usize,
-    pub removed: usize,
-    /// What the list of events adds to the title.
-    outcome: Option<String>,
+    explanation: Explanation,
     retold: Retold,
     /// The highest share of errors that the title names.
     error_percent: Option<f64>,
@@ -92,15 +84,41 @@ pub struct IncidentStep {
 }
 
 impl Incident {
-    /// Returns the title and the story. They quote no log line, since those can contain secrets.
-    pub fn headline(&self) -> String {
-        format!("{}. {}", self.title, self.story).trim_end().to_owned()
+    /// Returns the likely cause, as a clause in the past tense. It can name a path or a client.
+    pub fn cause(&self) -> Option<&str> {
+        self.explanation.cause.as_deref()
     }
 
-    /// Returns the title, with a rejected release or else the changes of the droplets.
-    pub(crate) fn summary(&self) -> String {
-        match &self.outcome {
-            Some(outcome) => format!("{} ({outcome})", self.title),
+    /// Returns the most frequent error of the logs, in its masked form. It can contain secrets.
+    pub fn log_message(&self) -> Option<&str> {
+        self.explanation.log_message.as_deref()
+    }
+
+    /// Returns the title, followed by the likely cause.
+    pub fn summary(&self) -> String {
+        self.title_with(self.cause())
+    }
+
+    /// Returns the remarks, followed by the message of the logs.
+    pub(crate) fn details(&self) -> String {
+        let Some(message) = self.log_message() else { return self.remarks.clone() };
+        format!("{} Most frequent in the logs: {message}", self.remarks).trim_start().to_owned()
+    }
+
+    /// Returns the summary and the details. They can quote the logs, so no notification may use them.
+    pub fn headline(&self) -> String {
+        format!("{}. {}", self.summary(), self.details()).trim_end().to_owned()
+    }
+
+    /// Like [`Self::headline`], without any message, path or client of the logs.
+    fn public_headline(&self) -> String {
+        let summary = self.title_with(self.explanation.public_cause.as_deref());
+        format!("{summary}. {}", self.remarks).trim_end().to_owned()
+    }
+
+    fn title_with(&self, cause: Option<&str>) -> String {
+        match cause {
+            Some(cause) => format!("{}: {cause}", self.title),
             None => self.title.clone(),
         }
     }
@@ -130,21 +148,16 @@ pub fn find_incidents(
         now: now.as_second(),
     };
     let episodes = find_episodes(&facts);
-    let operations = Operations::new(&facts);
 
     let mut incidents = Vec::new();
     for group in &group_episodes(&episodes, &facts) {
-        let title = Title::new(&facts, group);
-        let response = Response::new(&facts, &operations, group, title.period);
-        let story =
-            Story { facts: &facts, episodes: &episodes, group, title: &title, response: &response };
-        incidents.push(describe(&story, incidents.last()));
+        incidents.push(describe(&facts, group, incidents.last()));
     }
     incidents
 }
 
-/// Returns the headline for the end of alerts that were open since a moment. They can span several
-/// incidents, and a harmless one must not speak for the worst.
+/// Returns the headline for the notification that ends the alerts that were open since a moment.
+/// They can span several incidents, and a harmless one must not speak for the worst.
 pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<String> {
     let errors = |incident: &Incident| incident.error_percent.unwrap_or_default();
     let worst = incidents
@@ -157,11 +170,7 @@ pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<Stri
     if worst.is_ongoing || incidents.last()?.is_ongoing {
         return None;
     }
-    Some(worst.headline())
-}
-
-fn usual_value(samples: &[Sample]) -> Option<f64> {
-    median(samples.iter().map(|sample| sample.value))
+    Some(worst.public_headline())
 }
 
 /// Everything that incidents are derived from.
@@ -220,13 +229,15 @@ impl Group<'_> {
 
     /// Returns the start of the first problem, or of an episode shortly before it.
     fn first_sign_at(&self, step_s: i64) -> i64 {
-        let earliest = (self.first.start - ANOMALY_STEPS * step_s).max(self.previous_end + 1);
+        let earliest = (self.first.start - EARLY_SIGN_STEPS * step_s).max(self.previous_end + 1);
         let mut starts = self.episodes.iter().map(|episode| episode.start);
         starts.find(|start| *start >= earliest).unwrap_or(self.first.start)
     }
 
-    fn rejected_releases(&self) -> impl Iterator<Item = &RecordedRelease> {
-        self.episodes.iter().filter_map(|episode| match &episode.kind {
+    /// Returns the releases that had started by a moment, and were rejected.
+    fn rejected_releases_started_by(&self, at: i64) -> impl Iterator<Item = &RecordedRelease> {
+        let earlier = self.episodes.iter().filter(move |episode| episode.start <= at);
+        earlier.filter_map(|episode| match &episode.kind {
             EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
                 Some(release)
             }
@@ -290,7 +301,7 @@ fn group_problems<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Gro
             harm_end = None;
         }
 
-        if matches!(problem.kind, EpisodeKind::Harm { .. }) {
+        if problem.is_harm() {
             // Harm whose end was not seen may still go on.
             let is_over = problem.ending == Ending::Seen;
             let end = if is_over { problem.end } else { problem.end + facts.join_s() };
@@ -313,24 +324,22 @@ fn relevance_steps(episode: &Episode) -> i64 {
         return 0;
     }
     match episode.kind {
-        EpisodeKind::Release(_) => RELEASE_STEPS,
-        EpisodeKind::Symptom(_) if episode.start == episode.end => ANOMALY_STEPS,
+        EpisodeKind::Release(_) => EARLY_SIGN_STEPS,
+        EpisodeKind::Symptom(_) if episode.start == episode.end => EARLY_SIGN_STEPS,
         _ => 0,
     }
 }
 
-fn describe(story: &Story, previous: Option<&Incident>) -> Incident {
-    let Story { facts, group, title, response, .. } = *story;
+fn describe(facts: &RecordedFacts, group: &Group, previous: Option<&Incident>) -> Incident {
+    let title = Title::new(facts, group);
+    let suspects = find_suspects(facts, group);
+
     let start = group.first_sign_at(facts.step_s);
     let mut steps = steps::steps(facts, group, [start, group.end + facts.join_s()]);
     steps.retain(|step| previous.is_none_or(|previous| !previous.steps.contains(step)));
-    let end = last_response_at(story, &steps);
+    let end = last_response_at(facts, group, &steps, &suspects);
 
     let at = time(group.first.start);
-    let is_ongoing = group.problems(facts.step_s).any(|problem| problem.ending == Ending::Ongoing);
-    let added = response.added.len();
-    let taken_out = response::count_taken_out(facts, [start, end]);
-    let removed = response.count_deleted_since(start);
     Incident {
         period: [start, end].map(time),
         at,
@@ -338,28 +347,54 @@ fn describe(story: &Story, previous: Option<&Incident>) -> Incident {
         worst_at: title.harm.map_or(at, |harm| harm.peak.at),
         level: if title.harm.is_some() { Level::Error } else { Level::Warning },
         title: title.text.clone(),
-        story: story.tell(),
+        remarks: remarks::describe(facts, &title),
         error_percent: title.peak(Metric::Errors),
-        droplets: response.suspects.iter().copied().map(DropletId).collect(),
+        droplets: suspects.into_iter().map(DropletId).collect(),
         steps,
-        is_ongoing,
-        added,
-        taken_out,
-        removed,
-        outcome: title.outcome(group, [added, taken_out, removed]),
-        retold: Retold::new(story, start),
+        is_ongoing: group.problems(facts.step_s).any(|problem| problem.ending == Ending::Ongoing),
+        explanation: Explanation::find(facts, group, &title),
+        retold: Retold::new(facts, group, start),
     }
 }
 
+/// Returns each droplet that stood out once, the most important first.
+fn find_suspects(facts: &RecordedFacts, group: &Group) -> Vec<u64> {
+    let final_logs = &facts.playback.final_logs;
+    let first = final_logs.partition_point(|logs| logs.at < group.first.start);
+    let with_final_logs = final_logs[first..]
+        .iter()
+        .take_while(|logs| logs.at <= group.end + facts.join_s())
+        .map(|logs| logs.droplet);
+    let with_problems = group.problems(facts.step_s).filter_map(|problem| problem.droplet);
+    let mentioned = group.episodes.iter().filter_map(|episode| episode.droplet);
+
+    let mut suspects = Vec::new();
+    for id in with_final_logs.chain(with_problems).chain(mentioned) {
+        if !suspects.contains(&id) {
+            suspects.push(id);
+        }
+    }
+    suspects
+}
+
 /// Returns the time of the last step, deletion or recovery that belongs to an incident.
-fn last_response_at(story: &Story, steps: &[IncidentStep]) -> i64 {
-    let Story { facts, group, response, .. } = *story;
+fn last_response_at(
+    facts: &RecordedFacts,
+    group: &Group,
+    steps: &[IncidentStep],
+    suspects: &[u64],
+) -> i64 {
     let mut last_at = group.end;
     for step in steps {
         last_at = last_at.max(step.at.as_second());
     }
-    for (deleted_at, _) in response.deletions() {
-        last_at = last_at.max(deleted_at);
+    for id in suspects {
+        // The deletion of a suspect belongs to the incident even if it comes much later.
+        if let Some(gone_by) = facts.lanes.get(id).and_then(|lane| lane.gone_by)
+            && gone_by.as_second() <= group.end + LONG_STEPS * facts.step_s
+        {
+            last_at = last_at.max(gone_by.as_second());
+        }
     }
     for symptom in group.symptoms() {
         if symptom.end <= group.end + facts.join_s() {

@@ -101,7 +101,7 @@ pub fn percent(value: f64) -> String {
 }
 
 /// Lists the names of droplets, or gives their number if they are many or share a name.
-pub fn names(names: &[String]) -> Phrase {
+fn names(names: &[String]) -> Phrase {
     // A new clone can get the name of a deleted one.
     let are_distinct = names.iter().collect::<BTreeSet<_>>().len() == names.len();
     if !are_distinct || names.len() > MAX_NAMES {
@@ -144,7 +144,7 @@ pub fn what_happened(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Phr
         EpisodeKind::Symptom(symptom) => return describe_symptom(facts, symptom, episodes),
         EpisodeKind::FailedOperation(kind) => kind.describe_failure(),
         EpisodeKind::Release(release) if release.result == ReleaseResult::RolledBack => {
-            format!("someone rolled back to {}", release.in_use)
+            format!("the rollback to {} started", release.in_use)
         }
         EpisodeKind::Release(release) => format!("the release of {} started", release.version),
     };
@@ -191,7 +191,7 @@ fn describe_symptom(
 pub fn by_kind<'a>(episodes: impl IntoIterator<Item = &'a Episode>) -> Vec<Vec<&'a Episode>> {
     let mut groups: Vec<Vec<&Episode>> = Vec::new();
     for episode in episodes {
-        if matches!(episode.kind, EpisodeKind::Harm { .. }) {
+        if episode.is_harm() {
             continue;
         }
         match groups.iter_mut().find(|group| group[0].kind == episode.kind) {
@@ -208,9 +208,9 @@ mod tests {
 
     #[test]
     fn a_list_of_names_ends_with_and() {
-        let all = ["web008", "a new web001", "a new web006", "web009"].map(str::to_owned);
+        let all = ["web008", "web001", "web006", "web009"].map(str::to_owned);
         let lists = [1, 2, 3, 4].map(|count| names(&all[..count]).text);
-        let three = "web008, a new web001 and a new web006";
-        assert_eq!(lists, ["web008", "web008 and a new web001", three, "4 droplets"]);
+        let three = "web008, web001 and web006";
+        assert_eq!(lists, ["web008", "web008 and web001", three, "4 droplets"]);
     }
 }

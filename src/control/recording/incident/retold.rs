@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::episode::{Ending, Episode, EpisodeKind};
 use super::steps::recovered_at;
-use super::{RecordedFacts, Story};
+use super::{Group, RecordedFacts};
 use crate::control::recording::Symptom;
 use crate::control::worker::{Event, EventKind, Topic, Witness};
 use crate::model::cluster::Metric;
@@ -13,7 +13,7 @@ use crate::model::findings::Level;
 /// The moments at which the steps of an incident tell what a finding has reported.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Retold {
-    /// The starts of problems and the deletions of suspects, each with its droplet.
+    /// The starts of problems, each with its droplet.
     bad_news: BTreeSet<(i64, Option<u64>)>,
     good_news: BTreeSet<(i64, Option<u64>)>,
     tolerance_s: i64,
@@ -21,10 +21,9 @@ pub struct Retold {
 
 impl Retold {
     /// `start` is the time of the incident's first step.
-    pub fn new(story: &Story, start: i64) -> Self {
-        let Story { facts, group, response, .. } = *story;
+    pub fn new(facts: &RecordedFacts, group: &Group, start: i64) -> Self {
         let mut retold = Self {
-            bad_news: response.deletions().collect(),
+            bad_news: BTreeSet::new(),
             good_news: BTreeSet::new(),
             tolerance_s: (facts.step_s / 8).max(1),
         };

@@ -4,8 +4,6 @@ use super::episode::{Episode, EpisodeKind};
 use super::phrase::{self, MAX_NAMES, Phrase, for_how_long, length, percent, repetitions, total_s};
 use super::{Group, RecordedFacts};
 use crate::model::cluster::{Metric, Sample};
-use crate::util::amount::plural;
-use crate::util::text::clean;
 
 pub struct Title<'a> {
     pub text: String,
@@ -15,7 +13,7 @@ pub struct Title<'a> {
     /// The slow responses that started in this incident.
     pub slow: Vec<&'a Episode>,
     pub first: &'a Episode,
-    /// The time span of the whole incident. A headline only rules out a cause for all of this span.
+    /// The time span of the whole incident.
     pub period: [i64; 2],
 }
 
@@ -50,31 +48,6 @@ impl<'a> Title<'a> {
         let start = first.start.min(group.first.start);
         let end = episodes.iter().map(|episode| episode.end).fold(group.end, i64::max);
         Self { text, harm, episodes, slow, first, period: [start, end] }
-    }
-
-    /// Says how the incident was answered, unless the title does. `counts` are the droplets that were
-    /// added, taken out and removed.
-    pub fn outcome(&self, group: &Group, counts: [usize; 3]) -> Option<String> {
-        if matches!(self.first.kind, EpisodeKind::Release(_)) {
-            return None;
-        }
-        if let Some(release) = group.rejected_releases().last() {
-            return Some(format!("{} was rejected", clean(&release.version)));
-        }
-
-        let mut parts = Vec::new();
-        for (count, what) in counts.into_iter().zip(["added", "taken out", "removed"]) {
-            match count {
-                0 => {}
-                _ if parts.is_empty() => parts.push(format!("{} {what}", plural(count, "droplet"))),
-                _ => parts.push(format!("{count} {what}")),
-            }
-        }
-        if parts.is_empty() { None } else { Some(parts.join(", ")) }
-    }
-
-    pub fn is_about(&self, metric: Metric) -> bool {
-        self.peak(metric).is_some()
     }
 
     /// Returns the value that the title names, if it is about this metric.

@@ -1,4 +1,4 @@
-//! The sentence above the page of events.
+//! The sentences above the page of events.
 
 use jiff::Timestamp;
 use ratatui::style::Stylize;
@@ -8,14 +8,28 @@ use crate::control::recording::{Incident, describe_calm};
 use crate::tui::view::Context;
 
 /// Returns the headline of an incident, or else what the recording says about the time without one.
-pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'static>> {
-    let theme = context.theme();
-    if let Some(incident) = incident {
-        let (_, style) = theme.level(incident.level);
-        let title = Span::styled(incident.title.clone(), style).bold();
-        return Some(Line::from(vec![title, format!("  {}", incident.story).into()]));
+pub fn headline(context: &Context, incident: Option<&Incident>) -> Vec<Line<'static>> {
+    match incident {
+        Some(incident) => describe_incident(incident, context),
+        None => Vec::from_iter(describe_absence(context)),
     }
+}
 
+fn describe_incident(incident: &Incident, context: &Context) -> Vec<Line<'static>> {
+    let (_, style) = context.theme().level(incident.level);
+    let title = Span::styled(incident.title.clone(), style);
+    let cause = incident.cause().map_or_default(|cause| format!(": {cause}"));
+    let mut lines = vec![Line::from(vec![title.bold(), cause.bold()])];
+
+    let details = incident.details();
+    if !details.is_empty() {
+        lines.push(details.into());
+    }
+    lines
+}
+
+fn describe_absence(context: &Context) -> Option<Line<'static>> {
+    let theme = context.theme();
     if context.is_loading_past() {
         return Some(Line::from("Loading the past …".bold()));
     }
@@ -34,7 +48,7 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
     } else {
         Span::styled(format!("No incident was seen since {since}"), theme.warning)
     };
-    Some(Line::from(vec![title.bold(), format!("  {}", calm.story).into()]))
+    Some(Line::from(vec![title.bold(), format!("  {}", calm.details).into()]))
 }
 
 fn day_and_time(at: Timestamp, context: &Context) -> String {

@@ -23,9 +23,10 @@ use serde_json::json;
 pub use tail::LogTail;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::control::recording::RecordedCause;
 use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
 use crate::model::cluster::{DropletId, LogSource, Member, Observation, elapsed};
-use crate::model::log_summary::{Expected, RowKey, Suspect, Tally};
+use crate::model::log_summary::{Expected, RowKey, Summary, Suspect, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{clock, date, fit};
@@ -84,6 +85,8 @@ pub struct LogsPage {
     answered_at: Option<Timestamp>,
     /// While the page is paused, the index of the selected line among the matching ones.
     selection: Option<RowSelection>,
+    /// What the last summary of the present adds to the recording.
+    cause: Option<RecordedCause>,
 }
 
 impl LogsPage {
@@ -175,8 +178,22 @@ impl LogsPage {
         let finding = LogFinding::of(&summary, length, context);
         if self.is_of_present() && !is_frozen && (is_complete || finding.is_some()) {
             context.last_log_finding.replace(finding);
+            self.cause = self.cause_to_record(&summary, context);
         }
         self.panels.set_summary(summary, context.now);
+    }
+
+    fn cause_to_record(&self, summary: &Summary, context: &Context) -> Option<RecordedCause> {
+        let mut cause = RecordedCause::of_logs(summary, context.now.as_second())?;
+        // The headline ignores a droplet that is out already, and a busy client that harms nobody.
+        if cause.text.is_some() && context.log_finding().is_none() {
+            return None;
+        }
+        // A chosen row narrows the errors, so the first one may not be the most frequent of all.
+        if !self.panels.chosen.is_empty() {
+            cause.log_message = None;
+        }
+        Some(cause)
     }
 
     /// Returns the cluster once all of its requests should be in the logs. Queue workers get none.
@@ -567,6 +584,10 @@ impl View for LogsPage {
         }
         self.panels.leave();
         if self.pause().select(id) { self.open_current() } else { Vec::new() }
+    }
+
+    fn logged_cause(&self) -> Option<&RecordedCause> {
+        self.cause.as_ref()
     }
 
     fn add_logs(&mut self, batch: ParsedBatch) {

@@ -17,14 +17,18 @@ pub fn incidents_and_logs<'a>(
     let title = |entry: &HistoryEntry, text: &str| {
         format!("\n{}  {}\n", format_time(entry.at()), style.paint(Ink::Strong, &safe(text, style)))
     };
-    let story_width = style.width.unwrap_or(usize::MAX).saturating_sub(2);
+    let details_width = style.width.unwrap_or(usize::MAX).saturating_sub(2);
 
     for entry in entries {
         match entry {
             HistoryEntry::Incident(incident) => {
-                incidents += &title(entry, &incident.title);
-                for line in wrap_words(&incident.story, story_width) {
+                incidents += &title(entry, &incident.summary());
+                for line in wrap_words(&incident.details(), details_width) {
                     let _ = writeln!(incidents, "  {}", safe(&line, style));
+                }
+                for step in &incident.steps {
+                    let text = safe(&step.text, style);
+                    let _ = writeln!(incidents, "  {}  {text}", format_time(step.at));
                 }
             }
             HistoryEntry::FinalLogs(final_logs) => {
