@@ -30,7 +30,7 @@ use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, SERVICE_FOLDER, Tail};
 use crate::control::recording::{
-    FinalLogs, Incident, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
+    FinalLogs, Incident, LEAD_UP_S, Playback, RecordedEvent, RecordedPeriod, find_incidents,
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
@@ -130,7 +130,7 @@ pub async fn run(
     if args.details
         && let Some(config) = config
     {
-        let read_from = start.map_or(0, |start| start.as_second() - STORY_BEFORE_S);
+        let read_from = start.map_or(0, |start| start.as_second() - LEAD_UP_S);
         recording = identity.read_recording(&folder, config, read_from, console);
         incidents = incidents_in(&recording, config);
     }
@@ -465,7 +465,7 @@ impl HistoryEntry {
                 record.text.iter_mut().chain(&mut record.reason).collect()
             }
             Self::Problem(event, _) => vec![&mut event.text],
-            Self::Incident(incident) => vec![&mut incident.title, &mut incident.story],
+            Self::Incident(incident) => vec![&mut incident.title],
             _ => Vec::new(),
         };
         for text in texts {
