@@ -104,7 +104,7 @@ const TALL: u16 = 32;
 
 const MIN_HEIGHT_WITH_BORDER: u16 = 7;
 
-/// On a narrower page, the story of an incident gets three rows.
+/// On a narrower page, the headline of an incident gets three rows.
 const MIN_WIDTH_WITH_TWO_ROWS: u16 = 100;
 
 /// From this width on, a droplet is shown beside the events.
@@ -347,7 +347,7 @@ impl EventsPage {
 
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
-        let text = Vec::from_iter(headline(context, self.incident(context)));
+        let text = headline(context, self.incident(context));
         let rows = if area.width >= MIN_WIDTH_WITH_TWO_ROWS { 2 } else { 3 };
         let rest = draw_notes(frame, area, context, rows, &text);
 
