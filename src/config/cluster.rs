@@ -75,7 +75,7 @@ pub fn read_cluster(
         &CLUSTER,
         flag("record").default(false),
         "Log in to the droplets to record their programs, and the final logs of clones that fail. \
-         docs/recording.md explains it.",
+         Also record what the Logs tab quotes during an incident. docs/recording.md explains it.",
     );
 
     let scales_on_errors = input.read(
