@@ -269,4 +269,8 @@ fn the_logs_name_a_crawler_and_a_failing_droplet() {
     pty.keys("F");
     pty.expect("of its requests, the others 0%");
     pty.expect("D takes it out");
+
+    // The event loop records what the logs show, and the incident reads it back.
+    pty.keys("e");
+    pty.expect("Most frequent in the logs: column \"discount\" does not exist");
 }
