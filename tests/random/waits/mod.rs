@@ -51,13 +51,15 @@ fn the_laws_of_waiting_hold_on_random_days() {
     let with_late_addition = [40_342];
     let with_ended_release = [40_441];
     let with_removal_beside_droplet_that_stays_off = [50_211, 70_235];
+    let with_deletion_while_lock_closes = [70_324, 70_423];
     let seeds = (0..60)
         .chain(with_second_addition)
         .chain(with_unlisted_clones)
         .chain(with_rival_locks)
         .chain(with_late_addition)
         .chain(with_ended_release)
-        .chain(with_removal_beside_droplet_that_stays_off);
+        .chain(with_removal_beside_droplet_that_stays_off)
+        .chain(with_deletion_while_lock_closes);
     try_seeds(seeds.collect(), try_seed, "many_seeds_of_waits");
 }
 
