@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::super::bench::Bench;
 use super::super::reboot::room::busy_cluster;
-use super::{MINUTE, PERSON, SECOND, SERVICE, assert_done, send, started};
+use super::{MINUTE, PERSON, SECOND, SERVICE, assert_done, send, started, state};
 use crate::driving::Drive;
 use crate::sample::{pairs, sample};
 
@@ -83,6 +83,14 @@ impl Bench {
         for start in starts {
             assert_eq!(self.tags_starting_with(start), 0, "{context}: {start}");
         }
+    }
+
+    fn fail_writes_of_locks(&self) {
+        self.world.with(|world| {
+            world.inject(|call: &Call| {
+                if call.path.contains(LOCK) { ApiFault::ConnectionLost } else { ApiFault::None }
+            });
+        });
     }
 
     /// Keeps a lock that never opens, as an earlier version does.
@@ -289,16 +297,25 @@ async fn a_removal_is_undone_if_a_detach_has_taken_the_spare_droplet() {
 #[tokio::test(start_paused = true)]
 async fn an_operation_changes_nothing_unless_it_can_close_its_lock() {
     let bench = calm("").await;
-    let block = async {
-        bench.world.with(|world| {
-            world.inject(|call: &Call| {
-                if call.path.contains(LOCK) { ApiFault::ConnectionLost } else { ApiFault::None }
-            });
-        });
-    };
+    let block = async { bench.fail_writes_of_locks() };
     let (first, ()) = bench.beside((Work::Down, BUSY), SECOND * 20, block).await;
     assert!(matches!(first, Some(Outcome::Failed(_))), "{first:?}");
     assert!(!bench.mutations().iter().any(|request| request.ends_with("/actions")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operation_says_why_it_cannot_close_its_lock() {
+    let bench = calm("").await;
+    let laptop = bench.control_loop(PERSON, false);
+    sleep(MINUTE).await;
+    send(&laptop, bench.change_for(Work::Down, BUSY)).await;
+    sleep(SECOND * 20).await;
+    bench.fail_writes_of_locks();
+
+    sleep(MINUTE).await;
+    let cluster = state(&laptop);
+    let note = cluster.running().unwrap().current().unwrap().note.clone().unwrap_or_default();
+    assert!(note.starts_with("cannot lock the cluster again: "), "{note}");
 }
 
 #[tokio::test(start_paused = true)]
