@@ -33,6 +33,10 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
             let time = describe_time(&running, running.state.kind.expected_lock(timing), context);
             format!("after {}{time}", running.describe_end())
         }
+        StartTime::AtNextWait => {
+            let end = running.map_or("the running operation".to_owned(), |it| it.describe_end());
+            format!("soon, usually within 30s, and at the latest after {end}")
+        }
         StartTime::AfterJoining(ids) => {
             let usual = Kind::Up.expected_before(Phase::Health, timing);
             let time = running.map_or_default(|it| describe_time(&it, usual, context));

@@ -36,6 +36,9 @@ const AT_ONCE: Duration = Duration::from_secs(20);
 /// An addition steps aside within this time.
 const TIME_TO_STEP_ASIDE: Duration = Duration::from_secs(45);
 
+/// A take-out passes any other operation within this time.
+const TIME_TO_OPEN_LOCK: Duration = Duration::from_secs(30);
+
 /// The droplets at the start of a day, and their CPU usage.
 const DROPLETS: u32 = 5;
 const CPU_PERCENT: f64 = 52.0;
@@ -44,7 +47,7 @@ const CPU_PERCENT: f64 = 52.0;
 const CALM_PERCENT: f64 = 75.0;
 
 static START: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new("Starts +((?:now|after|before)[^│]*)").unwrap());
+    LazyLock::new(|| Regex::new("Starts +((?:now|soon|after|before)[^│]*)").unwrap());
 
 static ROW: LazyLock<Regex> = LazyLock::new(|| Regex::new("(?m)^│.(web[-a-z0-9]+) ").unwrap());
 
@@ -334,6 +337,7 @@ impl<'a> Terminal<'a> {
         };
         let limit = match words.split(' ').next() {
             Some("now" | "now.") => AT_ONCE,
+            Some("soon,") => TIME_TO_OPEN_LOCK,
             Some("before") => TIME_TO_STEP_ASIDE,
             Some("after") if other_locks.is_empty() && !awaits_earlier => {
                 return Some("it had nothing to wait for");
@@ -397,7 +401,12 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_confirmed_change_starts_when_its_dialog_said() {
-    try_seeds((0..24).collect(), try_seed, "many_seeds_of_starts");
+    let with_take_out_before_lock_opens = [45];
+    try_seeds(
+        (0..24).chain(with_take_out_before_lock_opens).collect(),
+        try_seed,
+        "many_seeds_of_starts",
+    );
 }
 
 #[test]

@@ -249,7 +249,8 @@ fn only_a_rollback_goes_before_the_canary_of_a_release() {
     rollback.press(KeyCode::Enter);
     rollback.expect("Starts before the rest of the release.");
 
-    during_canary("D").expect("Starts after the running step of the release.");
+    let take_out = during_canary("D");
+    take_out.expect("Starts soon, usually within 30s, and at the latest after the running");
 
     let of_canary = during_canary("GD");
     of_canary.expect("An operation is still working on web0");

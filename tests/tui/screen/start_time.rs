@@ -361,7 +361,7 @@ async fn a_dialog_shows_a_lock_that_is_newer_than_the_last_refresh() {
     let mut terminal = Terminal::open(&bench).await;
     bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
     terminal.keys("jD").await;
-    terminal.screen.expect("Starts after");
+    terminal.screen.expect("at the latest after");
 }
 
 #[tokio::test(start_paused = true)]

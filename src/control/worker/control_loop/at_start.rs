@@ -43,6 +43,7 @@ impl ClusterState {
             | StartTime::BeforeRelease
             | StartTime::AfterRecovery(_) => return None,
             StartTime::AfterOperation
+            | StartTime::AtNextWait
             | StartTime::AfterJoining(_)
             | StartTime::AfterAddition(_)
             | StartTime::AfterCreation(_)
