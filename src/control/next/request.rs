@@ -8,7 +8,7 @@ use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
-use crate::model::cluster::{DropletId, Member, ToAdvice};
+use crate::model::cluster::{DropletId, ToAdvice};
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
@@ -58,16 +58,11 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
 }
 
 /// Returns true if a take-out skips the recovery, which could take minutes. The recovery still comes
-/// first if the take-out's droplet is unfinished, if the minimum needs an unfinished droplet, or if no
-/// other process would finish a clone that a person has asked for.
+/// first if the take-out's droplet is unfinished, or if the minimum needs an unfinished droplet.
 fn is_unhindered_take_out(operation: &Operation, situation: Situation<'_>) -> bool {
     let Change::Detach(id) = operation.change else { return false };
-    let observation = situation.observation;
-    let comes_first = |member: &Member| {
-        let is_wanted = member.is_being_added() && !member.is_added_by_release();
-        member.droplet.id == id || (is_wanted && !observation.is_attended())
-    };
-    !observation.unfinished().any(comes_first) && situation.plan(operation).is_ok()
+    let is_unfinished = situation.observation.unfinished().any(|member| member.droplet.id == id);
+    !is_unfinished && situation.plan(operation).is_ok()
 }
 
 pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {

@@ -96,6 +96,14 @@ impl Observation {
         self.age_of_scalers_lock(spec).is_some_and(|age| age < TIME_TO_SHOW)
     }
 
+    /// Returns the clones of a person's interrupted addition, if no process is going to finish them.
+    pub(crate) fn unattended_requested_clones(&self, spec: &ClusterSpec) -> Vec<&Member> {
+        if self.is_attended() || self.is_autoscaling_adding(spec) || self.is_only_stuck() {
+            return Vec::new();
+        }
+        self.unfinished().filter(|it| it.is_being_added() && !it.is_added_by_release()).collect()
+    }
+
     /// Returns true if nothing explains the lock, and late reads could still hide an addition.
     pub(crate) fn may_hide_addition(&self, spec: &ClusterSpec) -> bool {
         if self.activity().is_some() || self.releasing.is_some() {

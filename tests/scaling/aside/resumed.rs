@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::Metric;
+use dropscale::cluster::{DropletId, Metric};
 use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
 use dropscale::scaling::Change;
 use dropscale::simulator::SharedWorld;
@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WHILE_CHECKED, WHILE_CREATED, assert_done, rush,
+    BY_ID, BY_TAG, PERSON, SECOND, SERVICE, WHILE_CHECKED, WHILE_CREATED, assert_done, rush, send,
 };
 use crate::driving::Drive;
 use crate::random::actors::run::queue_workers::local;
@@ -88,18 +88,50 @@ async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_interrupted_up_is_finished_before_a_take_out() {
+async fn an_interrupted_up_is_finished_after_a_take_out() {
     // The slow creation outlasts the operation, which hands its clone over.
-    for (creation, runs_for) in [("2m", MINUTE), ("7m", MINUTE * 6)] {
+    let interruptions = [("2m", MINUTE), ("7m", MINUTE * 6)];
+    for ((creation, runs_for), is_key) in pairs(interruptions, [false, true]) {
         let bench = busy_cluster(3, 80.0, &format!("boot.time = '{creation}'")).await;
         let mut controller = bench.controller_of(PERSON);
         timeout(runs_for, Box::pin(controller.add_clones(1))).await.unwrap_err();
         sleep(MINUTE * 6).await;
 
-        assert_done(bench.detach_by_command().await.as_ref());
+        let person = async {
+            if !is_key {
+                return assert_done(bench.detach_by_command().await.as_ref());
+            }
+            let laptop = bench.control_loop(PERSON, false);
+            sleep(SECOND * 2).await;
+            send(&laptop, Change::Detach(bench.suspect())).await;
+            sleep(MINUTE * 6).await;
+        };
+        let ((), time) = tokio::join!(person, bench.time_until(Bench::is_suspect_out));
+
+        let context = format!("{creation}, key: {is_key}");
+        assert!(time <= SECOND * 20, "{context}: {time:?}");
         let clone = bench.clones().pop().unwrap();
-        assert!(clone.attached && clone.tags == ["web"], "{creation}: {clone:?}");
+        assert!(clone.attached && clone.tags == ["web"], "{context}: {clone:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_up_that_a_take_out_resumes_steps_aside_for_the_next_one() {
+    let bench = busy_cluster(4, 40.0, BY_ID).await;
+    timeout(SECOND * 20, Box::pin(bench.controller_of(PERSON).add_clones(1))).await.unwrap_err();
+    sleep(MINUTE * 6).await;
+
+    let second = async {
+        sleep(SECOND * 40).await;
+        let id = bench.by_hand("web002", |_, id| DropletId(id));
+        let out = bench.time_until(|bench| !bench.clones()[1].attached);
+        tokio::join!(bench.by_command(Change::Detach(id)), out).1
+    };
+    let (first, time) = tokio::join!(bench.detach_by_command(), second);
+
+    assert_done(first.as_ref());
+    assert!(time <= SECOND * 30, "{time:?}");
+    assert!(bench.clones().pop().unwrap().attached);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,8 +6,8 @@ use std::mem;
 use super::renewed_tag::{RenewedTag, TagKind};
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, LockWait, Situation};
-use crate::control::scaling::Change;
-use crate::model::cluster::{DropletId, Member, Observation, advise, short_list};
+use crate::control::scaling::{Change, Kind, Operation, Outcome};
+use crate::model::cluster::{Advice, DropletId, Member, Observation, ToAdvice, advise, short_list};
 use crate::model::release::droplet_names;
 use crate::util::advice::dropscale;
 
@@ -45,8 +45,41 @@ impl Driver<'_> {
         waiting_tag.during(self.take_next_turn(goal, wait)).await
     }
 
+    /// Finishes the interrupted `up` that a take-out has passed, because the cluster needs its clones more
+    /// than before. Of any other unfinished addition, this only informs.
+    pub(super) async fn see_to_passed_clones(&mut self) {
+        let Some(result) = self.result_of_take_out_before_up() else {
+            return self.report_unattended_clones();
+        };
+        (self.say)(&advise!("{}. Resuming an earlier operation", result));
+
+        // The command's result remains that of the take-out, whatever becomes of the recovery.
+        let earlier = mem::take(&mut self.attempts);
+        let last_end = self.last_end.take();
+        self.is_current = false;
+        let _ = self.follow(&Goal::Request(Operation::continuation())).await;
+        self.last_end = last_end;
+
+        match mem::replace(&mut self.attempts, earlier).operations.pop() {
+            Some(recovery) if !recovery.was_refused_at_start() => {
+                self.attempts.operations.insert(0, recovery);
+            }
+            _ => self.report_unattended_clones(),
+        }
+    }
+
+    fn result_of_take_out_before_up(&self) -> Option<Advice> {
+        let [take_out] = &self.attempts.operations[..] else { return None };
+        let Some(Outcome::Done(result)) = &take_out.outcome else { return None };
+        let clones = self.observation.as_ref()?.unattended_requested_clones(&self.controller.spec);
+        if take_out.kind != Kind::Detach || clones.is_empty() {
+            return None;
+        }
+        Some(result.to_advice())
+    }
+
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
-    pub(super) fn report_unattended_clones(&mut self) {
+    fn report_unattended_clones(&mut self) {
         let Some(observation) = self.observation.clone() else { return };
         let clones: Vec<&Member> =
             observation.members.iter().filter(|clone| clone.is_being_added()).collect();

@@ -21,7 +21,7 @@ use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{Advice, DropletId, Lock, Member, Observation, Work};
+use crate::model::cluster::{Advice, ClusterSpec, DropletId, Lock, Member, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -223,7 +223,7 @@ impl ClusterTask<'_> {
 
     /// Without autoscaling, only what a person has requested here is continued: a clone that is
     /// on its way, a queue worker that had to finish its jobs, and a release. After a person
-    /// has scaled, so are the droplets that are set aside.
+    /// has scaled, so are the droplets that are set aside, and after a take-out an interrupted `up`.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         for goal in self.requested_goals(&evaluation.observation) {
             if let Some(Next::Do(due)) = self.state.next(&goal)
@@ -251,6 +251,9 @@ impl ClusterTask<'_> {
 
             if has_scaled(last_operation) && observation.is_only_stuck() {
                 goals.push(Goal::Request(Operation::retry(None)));
+            }
+            if has_passed_addition(last_operation, observation, &self.state.spec) {
+                goals.push(Goal::Request(Operation::continuation()));
             }
         }
 
@@ -427,6 +430,20 @@ fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind, Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)
         && operation.on_their_way().is_empty()
+}
+
+/// Returns true for a take-out that went before an interrupted `up`, which nobody else finishes.
+fn has_passed_addition(
+    operation: &OperationState,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> bool {
+    let is_done = operation.outcome.as_ref().is_some_and(Outcome::is_done);
+    if operation.kind != Kind::Detach || !is_done {
+        return false;
+    }
+    let clones = observation.unattended_requested_clones(spec);
+    clones.iter().any(|clone| clone.droplet.created_at <= operation.started_at)
 }
 
 /// Marks an operation as failed if its task crashed before it could report the result.
