@@ -188,6 +188,35 @@ async fn a_rush_gets_its_clones_while_a_command_runs_and_its_droplet_stays_out()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rush_gets_its_clones_while_the_service_itself_drains_one() {
+    for is_automatic in [true, false] {
+        let mut bench = calm("").await;
+        Arc::make_mut(&mut bench.spec).timing.drain = MINUTE * 15;
+        bench.configure().drains_like_balancer = false;
+        bench.configure().min = 3;
+        if is_automatic {
+            bench.configure().mode = ScalingMode::default();
+        }
+        let service = bench.control_loop(SERVICE, true);
+        if !is_automatic {
+            sleep(MINUTE).await;
+            send(&service, bench.change_for(Work::Down, BUSY)).await;
+        }
+        bench.time_until(|bench| bench.clones().iter().any(|it| !it.attached)).await;
+
+        bench.set_cpu(3, 90.0);
+        let time = bench.time_until(|bench| bench.creates() > 0).await;
+        assert!(time <= MINUTE * 7, "automatic: {is_automatic}, {time:?}");
+        assert_eq!(bench.tags_starting_with("dropscale:draining:"), 1);
+
+        sleep(MINUTE * 20).await;
+        assert_eq!(bench.count(), 3 + bench.creates());
+        assert_eq!(bench.tags_starting_with("dropscale:pending:"), 0);
+        assert!(!state(&service).is_operating());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_addition_steps_aside_when_the_wait_ends_and_is_finished_afterwards() {
     let mut bench = calm("boot.time = '5m'").await;
     let mut colleague = bench.controller_of(COLLEAGUE);

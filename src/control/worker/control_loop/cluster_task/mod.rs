@@ -508,6 +508,9 @@ impl<'a> ClusterTask<'a> {
         let is_waiting = self.inbox.queue.delays_autoscaling();
         let is_person_next =
             (is_waiting && self.is_observation_outdated()) || self.has_head_start();
+        if may_scale && !is_person_next && self.is_removal_in_the_way(evaluation) {
+            self.continue_beside();
+        }
         if self.operation.is_some() || is_person_next {
             self.controller = Some(controller);
             return;

@@ -137,6 +137,21 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
+    /// Returns true if a scale-up is due while the loop's own scale-down only waits. Until then, the
+    /// scale-down remains the current operation, so that a person can take it back.
+    pub(super) fn is_removal_in_the_way(&self, evaluation: &Evaluation) -> bool {
+        let is_removing =
+            self.state.workload.current.as_ref().is_some_and(|it| it.kind() == Kind::Down);
+        if !is_removing
+            || !self.state.is_lock_open()
+            || self.controls.steering.reversible.has_request()
+        {
+            return false;
+        }
+        let next = self.state.next(&evaluation.goal());
+        matches!(next, Some(Next::Do(due)) if due.operation.passes_open_lock())
+    }
+
     pub(super) fn handle_end_beside(
         &mut self,
         result: Result<Result<OperationState, JoinError>, JoinError>,
