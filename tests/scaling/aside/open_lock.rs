@@ -7,7 +7,7 @@ use dropscale::cloud::{Clock, RebootMethod};
 use dropscale::cluster::{DropletId, Lock, Metric, Nonce};
 use dropscale::policy::ScalingMode;
 use dropscale::scaling::{Change, Outcome, RollingTask, Selection};
-use dropscale::simulator::{ApiFault, Call};
+use dropscale::simulator::{ApiFault, Call, Flaw};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -426,20 +426,26 @@ async fn a_waiting_detach_checks_the_minimum_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_that_waits_behind_an_open_lock_holds_up_no_growth() {
-    let bench = calm("").await;
-    let _service = bench.control_loop(SERVICE, true);
-    let rush = async {
-        bench.set_cpu(4, 80.0);
-        for _ in 0..16 {
-            let until = bench.clock.now().as_second() + 45;
-            bench.tag_base(&format!("dropscale-waiting:web:{until}:rollback:aa:laptop"));
-            sleep(SECOND * 30).await;
+    for is_releasing in [false, true] {
+        let bench = calm("").await;
+        if is_releasing {
+            bench.world.with(|world| world.add_built_image("new", Flaw::None));
+            bench.start("new").await;
         }
-        bench.creates()
-    };
-    let (command, created) = bench.beside((Work::Command, BUSY), MINUTE, rush).await;
-    assert_done(command.as_ref());
-    assert!(created > 0);
+        let rush = async {
+            let _service = bench.control_loop(SERVICE, true);
+            bench.set_cpu(4, 80.0);
+            for _ in 0..16 {
+                let until = bench.clock.now().as_second() + 45;
+                bench.tag_base(&format!("dropscale-waiting:web:{until}:rollback:aa:laptop"));
+                sleep(SECOND * 30).await;
+            }
+            bench.creates()
+        };
+        let (command, created) = bench.beside((Work::Command, BUSY), MINUTE, rush).await;
+        assert_done(command.as_ref());
+        assert!(created > 0, "during a release: {is_releasing}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,7 +7,8 @@ use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{
-    ClusterSpec, Lock, Nonce, Observation, Tag, TagValue, elapsed, parse_releasing,
+    ClusterSpec, Lock, Nonce, Observation, Tag, TagValue, Task, WorkRecord, elapsed,
+    parse_releasing,
 };
 
 /// What a waiting change preempts. Each level includes those before it.
@@ -100,15 +101,27 @@ impl WaitingPerson {
 }
 
 /// A rollback can neither pass an open lock nor end it, unless that is of a release. It could not use its
-/// turn, and would hold up growth until that lock ends.
+/// turn, and would hold up growth until that lock ends. During a release, only a work record shows that
+/// the lock is not that of a step.
 fn is_rollback_behind_open_lock(spec: &ClusterSpec, base_tags: &[String], now: Timestamp) -> bool {
     let prefix = &spec.clone_prefix;
-    let is_releasing = base_tags.iter().any(|tag| parse_releasing(prefix, tag).is_some());
     let mut locks = base_tags.iter().filter_map(|tag| Lock::parse(prefix, tag));
-    !is_releasing && locks.any(|lock| !lock.is_expired(now) && lock.is_open(base_tags, now))
+    let Some(open) = locks.find(|lock| !lock.is_expired(now) && lock.is_open(base_tags, now))
+    else {
+        return false;
+    };
+
+    let is_releasing = base_tags.iter().any(|tag| parse_releasing(prefix, tag).is_some());
+    let mut records = base_tags.iter().filter_map(|tag| WorkRecord::parse(prefix, tag));
+    !is_releasing || records.any(|it| it.nonce == open.nonce && it.task == Task::Command)
 }
 
 impl Observation {
+    pub(crate) fn is_rollback_behind_open_lock(&self, spec: &ClusterSpec) -> bool {
+        let base = self.base_member();
+        base.is_some_and(|base| is_rollback_behind_open_lock(spec, &base.droplet.tags, self.at))
+    }
+
     pub(crate) fn waiting_person(&self, spec: &ClusterSpec) -> Option<WaitingPerson> {
         WaitingPerson::find(spec, &self.base_member()?.droplet.tags, self.at)
     }

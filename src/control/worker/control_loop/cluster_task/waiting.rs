@@ -260,12 +260,23 @@ impl ClusterTask<'_> {
         }
     }
 
+    /// Returns the urgency with which the waiting changes can get the lock any sooner.
+    fn urgency_of_queue(&self) -> Urgency {
+        let urgency = self.inbox.queue.urgency();
+        let Some(observation) = self.state.observation() else { return urgency };
+        let may_end_lock = urgency == Urgency::Rollback
+            && !observation.is_rollback_behind_open_lock(&self.state.spec);
+        if observation.open_lock().is_none() || may_end_lock {
+            return urgency;
+        }
+        self.inbox.queue.urgency_beside_open_lock()
+    }
+
     /// Tells the holder of the lock who waits for it.
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.inbox.queue;
         let needs_lock = queue.needs_lock();
-        let is_lock_open = self.state.observation().is_some_and(|seen| seen.open_lock().is_some());
-        let urgency = if is_lock_open { queue.urgency_beside_open_lock() } else { queue.urgency() };
+        let urgency = self.urgency_of_queue();
         self.controls.steering.urgent.set(urgency);
 
         let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;

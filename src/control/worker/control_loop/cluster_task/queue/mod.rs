@@ -423,9 +423,10 @@ impl Queue {
     pub fn urgency_beside_open_lock(&self) -> Urgency {
         let can_pass =
             |entry: &Entry| entry.change.operation().is_some_and(Operation::passes_open_lock);
-        match self.urgency() {
-            Urgency::Now if !self.others().any(|it| it.is_due() && can_pass(it)) => Urgency::Next,
-            urgency => urgency,
+        if self.others().any(|it| it.is_due() && can_pass(it)) {
+            Urgency::Now
+        } else {
+            Urgency::Next
         }
     }
 
