@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    Absence, Advice, ClusterSpec, DropletId, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure,
-    Member, Metric, Observation, Problem, Remedy, SERVING, Stage, ToAdvice, Work, advise, elapsed,
-    format_time_left, seconds_left, short_list,
+    Absence, Advice, ClusterSpec, CurrentWork, DropletId, FailureClass, Lock, MAX_MEMBERS_BY_ID,
+    MassFailure, Member, Metric, Observation, Problem, Remedy, SERVING, Stage, ToAdvice, Work,
+    advise, elapsed, format_time_left, seconds_left, short_list,
 };
 use crate::util::advice::dropscale;
 use crate::util::amount::plural;
@@ -513,7 +513,7 @@ impl Refusal {
             return text.into();
         }
         if self.yields_to_other_work()
-            && let Some(work) = observation.current_work().first()
+            && let Some(work) = self.work_in_the_way(observation)
             && observation.lock().is_some()
             && !work.droplets.is_empty()
         {
@@ -546,6 +546,18 @@ impl Refusal {
             _ => return None,
         };
         Some(format!("an operation is still working on {names}. Try again when it has ended"))
+    }
+
+    /// Returns the work under the lock that this refusal names, since two can run side by side.
+    fn work_in_the_way<'a>(&self, observation: &'a Observation) -> Option<CurrentWork<'a>> {
+        let mut all = observation.current_work().into_iter();
+        if let Self::Locked(holder) = self
+            && let Some(open) = observation.open_lock()
+            && open.host == holder.host
+        {
+            return all.find(|work| work.nonce == open.nonce);
+        }
+        all.next()
     }
 
     /// Returns the clone that is not removed because `detach` has protected it.

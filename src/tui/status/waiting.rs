@@ -29,7 +29,9 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
         StartTime::BeforeRelease => "before the rest of the release".to_owned(),
         StartTime::AfterRecovery(_) => "after an earlier operation has been finished".to_owned(),
         StartTime::AfterOperation => {
-            let Some(running) = running else { return "after the running operation".to_owned() };
+            let Some(running) = RunningOperation::find_obstacle(context) else {
+                return "after the running operation".to_owned();
+            };
             let time = describe_time(&running, running.state.kind.expected_lock(timing), context);
             format!("after {}{time}", running.describe_end())
         }

@@ -65,6 +65,19 @@ impl<'a> RunningOperation<'a> {
         Self::find_elsewhere(context)
     }
 
+    /// Like [`Self::find_with_lock`], but prefers the operation with an open lock to the one beside it. A
+    /// change that cannot pass that lock has to wait for its end.
+    pub fn find_obstacle(context: &Context<'a>) -> Option<Self> {
+        if let Some(observation) = context.cluster.observation()
+            && let Some(open) = observation.open_lock()
+            && observation.lock().is_some_and(|lock| lock.nonce != open.nonce)
+        {
+            let work = observation.current_work().into_iter().find(|it| it.nonce == open.nonce)?;
+            return Some(Self::of_work(work, observation, context));
+        }
+        Self::find_with_lock(context)
+    }
+
     /// Returns the work of another process, or what ours only waits for.
     fn find_elsewhere(context: &Context<'a>) -> Option<Self> {
         let observation = context.cluster.observation()?;
@@ -72,7 +85,10 @@ impl<'a> RunningOperation<'a> {
         let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
         let work =
             observation.current_work().into_iter().find(|it| Some(&it.nonce) != our_nonce)?;
+        Some(Self::of_work(work, observation, context))
+    }
 
+    fn of_work(work: CurrentWork<'a>, observation: &Observation, context: &Context<'a>) -> Self {
         let state = reconstruct(&work);
         let of_release = release_activity(&work, observation, context);
         let is_release_step = of_release.is_some();
@@ -84,13 +100,13 @@ impl<'a> RunningOperation<'a> {
             (None, WorkKind::Unknown) => work.predicate("this cluster"),
             (None, _) => work.predicate(&plural(work.droplets.len(), "droplet")),
         };
-        Some(Self {
+        Self {
             kind: state.kind,
             state: Cow::Owned(state),
             title: format!("{} {predicate}", work.machine()),
             is_release_step,
             elsewhere: Some(work),
-        })
+        }
     }
 
     /// Describes the work that goes on beside this operation, such as the check of a droplet that was

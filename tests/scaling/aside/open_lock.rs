@@ -172,6 +172,23 @@ async fn other_changes_are_refused_beside_an_open_lock() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_refusal_names_the_open_lock_and_not_the_work_beside_it() {
+    let bench = calm("").await;
+    assert_done(bench.detach_by_command().await.as_ref());
+    let mut colleague = bench.controller_of(COLLEAGUE).with_host("ci-7".into());
+    let command = Box::pin(colleague.request(bench.change_for(Work::Command, BUSY)));
+    let person = async {
+        sleep(MINUTE * 2).await;
+        let attach = bench.request_as(PERSON, Change::Attach(bench.suspect()));
+        tokio::join!(bench.keep_closed_lock(MINUTE), attach).1
+    };
+    let (_, outcome) = tokio::join!(command, person);
+
+    let text = outcome.unwrap().text().plain();
+    assert!(text.contains("ci-7") && !text.contains("bastion"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rush_gets_its_clones_while_a_command_runs_and_its_droplet_stays_out() {
     let bench = calm("").await;
     let _service = bench.control_loop(SERVICE, true);

@@ -561,6 +561,23 @@ async fn a_dialog_names_the_holder_of_the_lock_and_not_an_open_check() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_dialog_names_the_open_lock_and_not_the_work_beside_it() {
+    let bench = cluster(2, "");
+    let mut terminal = Terminal::open(&bench).await;
+    let reboot = reboot_of_web001(&bench).await;
+    let person = async {
+        sleep(SECOND * 10).await;
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        terminal.keys("u").await;
+        terminal.screen.expect("after web001 has been rebooted");
+    };
+    tokio::select! {
+        end = bench.run(reboot) => panic!("{end:?}"),
+        () = person => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_price_of_an_addition_includes_the_canary() {
     let mut bench = cluster(2, "");
     bench.configure().max = 9;
