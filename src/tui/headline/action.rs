@@ -6,8 +6,9 @@ use super::Viewpoint;
 use super::health::Lead;
 use super::outlook::{self, Outlook};
 use super::row::{Part, Priority, Row, key_hint, title};
+use crate::control::scaling::Verb;
 use crate::control::worker::ConnectionState;
-use crate::model::release::{NextStep, ReleaseProgress, Waiting};
+use crate::model::release::{NextStep, ReleaseProgress, Waiting, droplet_names};
 use crate::tui::format::clock;
 use crate::tui::status::connecting::describe_wait;
 use crate::tui::tab::Tab;
@@ -16,6 +17,7 @@ use crate::tui::widgets::{
     PendingRelease, RunningOperation, describe_release, put_back_hint, reason_to_stop,
     release_clock, waiting_change,
 };
+use crate::util::text::capitalize;
 
 pub struct Action {
     pub row: Row,
@@ -101,6 +103,18 @@ pub(super) fn add_briefly(row: &mut Row, context: &Context) {
         part = part.or_longer(Priority::High, with_key);
     }
     row.add(part);
+    add_take_outs(row, context);
+}
+
+/// Names the droplets that this process takes out beside its running operation.
+fn add_take_outs(row: &mut Row, context: &Context) {
+    let droplets = context.cluster.being_taken_out();
+    if let Some(observation) = context.cluster.observation()
+        && !droplets.is_empty()
+    {
+        let text = capitalize(&Verb::TAKE_OUT.ongoing(&droplet_names(&droplets, observation)));
+        row.add(Part::new(Priority::Key, title(text, context.theme().capacity)));
+    }
 }
 
 fn describe_waiting(context: &Context, priority: Priority) -> Option<Part> {
@@ -144,6 +158,7 @@ fn describe_operation(running: &RunningOperation, viewpoint: Viewpoint<'_>) -> R
     if let Some(note) = running.note(context) {
         row.add(Part::new(Priority::Low, Line::styled(note, theme.label)));
     }
+    add_take_outs(&mut row, context);
     for work in running.describe_other_work(context) {
         row.add(Part::new(Priority::Medium, Line::styled(work, theme.capacity)));
     }

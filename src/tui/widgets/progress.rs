@@ -115,9 +115,12 @@ impl<'a> RunningOperation<'a> {
         let Some(observation) = context.cluster.observation() else { return Vec::new() };
         let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
         let mut others = observation.current_work();
+        let taken_out = context.cluster.being_taken_out();
         others.retain(|work| {
             let is_known = work.nonce == self.state.nonce || Some(&work.nonce) == our_nonce;
-            !is_known && work.kind != WorkKind::Unknown
+            let is_our_take_out = work.kind == WorkKind::Task(Task::Detach)
+                && work.droplets.iter().any(|member| taken_out.contains(&member.droplet.id));
+            !is_known && !is_our_take_out && work.kind != WorkKind::Unknown
         });
         others.iter().map(|work| work.describe(observation)).collect()
     }

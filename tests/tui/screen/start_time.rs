@@ -546,6 +546,26 @@ async fn a_take_out_passes_a_change_that_waits_for_its_recovery_and_leaves_it_wa
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_headline_shows_a_take_out_beside_an_addition_of_the_same_interface() {
+    let mut bench = cluster(3, "");
+    bench.configure().max = 6;
+    let mut terminal = Terminal::open(&bench).await;
+    terminal.keys("u").await;
+    terminal.keys("y").await;
+    sleep(SECOND * 20).await;
+    terminal.draw();
+
+    terminal.ask_for("detach web001");
+    terminal.keys("y").await;
+    let headline = |terminal: &Terminal| terminal.screen.text().lines().nth(2).unwrap().to_owned();
+    let during = headline(&terminal);
+    assert!(during.contains("Adding web004") && during.contains("Taking web001 out"), "{during}");
+
+    terminal.until_event("web001 no longer gets requests").await;
+    assert!(!headline(&terminal).contains("Taking web001 out"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dialog_names_the_holder_of_the_lock_and_not_an_open_check() {
     let (bench, mut terminal) = during_check_of_attach().await;
     let reboot = Change::Reboot(bench.look().await.members[2].droplet.id, RebootMethod::Graceful);

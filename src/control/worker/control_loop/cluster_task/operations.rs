@@ -17,6 +17,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::{EventKind, NewEvent, Topic};
+use crate::control::worker::control_loop::start_time::RunningTakeOut;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
@@ -99,15 +100,13 @@ impl ClusterTask<'_> {
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
         self.inbox.queue.continue_beside(&operation);
         self.log_start(operation.kind(), operation.change.droplet(), operation.reason());
-        if let Some(droplet) = operation.change.droplet() {
-            self.changes.ignore(droplet);
-        }
+        let droplet = operation.change.droplet();
 
         let runner = self.runner.fork();
         let stopped = self.shared.stopped.clone();
         let pause = self.state.spec.timing.step_poll;
         let deadline = Instant::now() + Lock::LONGEST_WAIT;
-        self.beside.spawn(async move {
+        let task = self.beside.spawn(async move {
             loop {
                 let (steering, report) = (Steering::default(), Arc::new(|_: &OperationState| {}));
                 let end =
@@ -119,6 +118,11 @@ impl ClusterTask<'_> {
                 let _ = timeout(pause, stopped.cancelled()).await;
             }
         });
+
+        if let Some(droplet) = droplet {
+            self.changes.ignore(droplet);
+            self.state.workload.take_outs.push(RunningTakeOut { droplet, task });
+        }
     }
 
     /// Lets the running operation wait beside the next ones, once it has released or opened the lock.
@@ -156,6 +160,7 @@ impl ClusterTask<'_> {
         &mut self,
         result: Result<Result<OperationState, JoinError>, JoinError>,
     ) {
+        self.state.workload.take_outs.retain(|take_out| !take_out.task.is_finished());
         match result {
             Ok(Ok(operation)) => {
                 self.state.workload.checks.retain(|check| check.nonce != operation.nonce);
