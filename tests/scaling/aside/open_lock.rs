@@ -11,10 +11,10 @@ use dropscale::simulator::{ApiFault, Call, Flaw};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::bench::Bench;
+use super::super::bench::{Bench, by_hand};
 use super::super::reboot::room::busy_cluster;
 use super::{MINUTE, PERSON, SECOND, SERVICE, assert_done, send, started, state};
-use crate::driving::Drive;
+use crate::driving::{Drive, Operate};
 use crate::sample::{pairs, sample};
 
 const COLLEAGUE: u32 = 12;
@@ -479,4 +479,64 @@ async fn a_reboot_leaves_out_a_clone_whose_detach_was_interrupted() {
     bench.beside((Work::Reboot, BUSY), SECOND * 20, protect).await;
     assert!(!bench.gets_requests(BUSY));
     assert_eq!(bench.tags_starting_with("dropscale-r"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attach_that_waits_behind_an_open_lock_holds_up_no_growth() {
+    let bench = calm("").await;
+    assert_done(bench.detach_by_command().await.as_ref());
+    let laptop = bench.control_loop(PERSON, false);
+    let rush = async {
+        send(&laptop, Change::Attach(bench.suspect())).await;
+        let _service = bench.control_loop(SERVICE, true);
+        bench.set_cpu(2, 80.0);
+        sleep(MINUTE * 8).await;
+        assert!(bench.creates() > 0 && bench.is_suspect_out());
+    };
+    assert_done(bench.beside((Work::Command, BUSY), MINUTE, rush).await.0.as_ref());
+    bench.time_until(|bench| !bench.is_suspect_out()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_command_is_reported_although_the_lock_cannot_be_closed() {
+    for is_interrupted in [true, false] {
+        let bench = calm("").await;
+        let task = RollingTask {
+            droplets: vec![bench.id_named(BUSY)],
+            run: Arc::new(|_| sleep(MINUTE).map(|()| false).boxed()),
+        };
+        let cloud = bench.cloud(COLLEAGUE);
+        let scaler = bench.scaler(&cloud);
+        let operation = by_hand(Change::Roll(task));
+        let command = scaler.operate(bench.observer(&cloud), operation, Arc::new(|_| {}));
+        let disturbance = async {
+            sleep(SECOND * 90).await;
+            if !is_interrupted {
+                return bench.fail_writes_of_locks();
+            }
+            bench.keep_closed_lock(MINUTE).await;
+            bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+            scaler.stop();
+        };
+        let (end, ()) = tokio::join!(command, disturbance);
+
+        let text = end.outcome.unwrap().text().plain();
+        let failure = if is_interrupted { "command had failed" } else { "command has failed" };
+        assert!(text.contains(failure) && text.contains(BUSY), "{text}");
+        assert!(!bench.gets_requests(BUSY));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_attaches_a_droplet_that_a_late_load_balancer_still_lists() {
+    let bench = calm("consistency = { lag = '45s', late_reads = 'load_balancers' }").await;
+    bench.by_hand(BUSY, |world, id| {
+        world.create_tag("dropscale-rolling").unwrap();
+        world.tag_droplet("dropscale-rolling", id).unwrap();
+        world.detach_by_hand(id);
+    });
+
+    assert_done(bench.request_as(PERSON, Change::Recover).await.as_ref());
+    assert!(bench.gets_requests(BUSY));
+    bench.assert_no_work_is_left("after the recovery");
 }
