@@ -175,8 +175,9 @@ pub fn unused_tags(
     let mut unused = Vec::new();
     for summary in all {
         let Some(tag) = Tag::of(prefix, &summary.name) else { continue };
-        // A droplet that has left the cluster can still have the tag of a last check.
-        let is_free = summary.droplets == 0 || matches!(tag.value, TagValue::LastCheck(_));
+        // A droplet that has left the cluster can still have the tag of a last check or a reservation.
+        let is_free = summary.droplets == 0
+            || matches!(tag.value, TagValue::LastCheck(_) | TagValue::Reservation(_));
         if is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value, now, longest)
         {
             unused.push(summary.name.clone());
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn only_old_tags_without_droplets_are_unused() {
+    fn only_old_tags_that_no_member_can_have_are_unused() {
         let longest = i64::try_from(Timing::default().longest_operation().as_secs()).unwrap();
         let nonce = Nonce::new(1);
         let old = OperationTag { at: at(-longest - 10), nonce: nonce.clone() }.pending();
@@ -243,6 +244,10 @@ mod tests {
         let all =
             [tag(&old, 0), tag(&old, 1), tag(&young, 0), tag("web", 0), tag("scaling-other-1", 0)];
         assert_eq!(unused_tags(&all, &spec(), &policy(), at(0)), [old]);
+
+        let reservation = |until| format!("dropscale-series:web:{}:01:ci", at(until).as_second());
+        let all = [tag(&reservation(-longest - 10), 1), tag(&reservation(10), 1)];
+        assert_eq!(unused_tags(&all, &spec(), &policy(), at(0)), [reservation(-longest - 10)]);
         assert!(policy().scaling_interval < Duration::from_secs(1000));
     }
 }
