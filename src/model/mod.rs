@@ -3,6 +3,7 @@
 
 pub mod cluster;
 pub mod findings;
+pub mod ledger;
 pub(crate) mod log_summary;
 pub mod policy;
 pub mod release;

@@ -185,7 +185,7 @@ async fn droplets_that_a_surge_outgrows_are_not_called_useless() {
 async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
     let screens = play(DEFAULT_SEED, &[(3, "Ve")], 45).await;
     let rejected: Vec<_> =
-        screens.iter().filter(|it| it.contains("web-v3 by bastion failed")).collect();
+        screens.iter().filter(|it| it.contains("Failed to release web-v3")).collect();
     assert!(!rejected.is_empty());
     for screen in rejected {
         assert!(screen.contains("server errors, 0.0% before"), "{screen}");
@@ -286,7 +286,7 @@ async fn an_addition_that_steps_aside_reads_as_one_addition() {
     let text = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
     let (_, after) = text.split_once("Taking web002 out").unwrap();
     assert!(
-        after.contains("▲ 6 → 7 by bastion") && after.contains("Healthy  6 droplets"),
+        after.contains("▲ Added web001 (6 → 7)") && after.contains("Healthy  6 droplets"),
         "{after}"
     );
     for words in ["Resuming", "Recovery", "Scale-up finished"] {

@@ -22,9 +22,9 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
     },
     KnownLimit {
         long_test: "many_seeds_of_rollouts",
-        seed: 491,
+        seed: 1791,
         fault: "ReleaseWithExtra from minute 7 rejects a good version",
-        reason: "an overload makes the canary fail its health check (docs/release-rules.md)",
+        reason: "an overload makes a new droplet fail its health check (docs/release-rules.md)",
     },
     KnownLimit {
         long_test: "many_seeds_of_waits",
@@ -38,12 +38,6 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
         seed: 25,
         fault: "the scale-up has waited for ",
         reason: "the recovery of an interrupted addition goes before a scale-up (docs/operations.md)",
-    },
-    KnownLimit {
-        long_test: "many_seeds_of_agreement",
-        seed: 6,
-        fault: "{OneRow: 1, MissingRow: 1}",
-        reason: "a machine that finishes another one's addition lists its recovery (docs/recording.md)",
     },
 ];
 

@@ -67,7 +67,7 @@ async fn fault_11_a_clone_leaves_the_load_balancer_before_it_is_shut_down() {
     let mut trigger: Vec<String> = bench
         .mutations()
         .into_iter()
-        .filter(|m| m.contains("/load_balancers/") || m.contains(&id.to_string()))
+        .filter(|m| m.contains("/load_balancers/") || m.contains(&format!("/{id}")))
         .collect();
     // The droplet cannot be deleted until its shutdown has ended.
     trigger.dedup();

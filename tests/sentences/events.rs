@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
-use dropscale::cluster::{
-    DropletId, Metric, RecordedReason, ScalingRecord, Task, ToAdvice, WorkRecord,
-};
+use dropscale::cluster::{DropletId, Metric, Observation, ScalingRecord, ToAdvice, WorkRecord};
 use dropscale::model::findings::Level;
+use dropscale::model::ledger::{Ledger, Records};
 use dropscale::policy::Refusal;
 use dropscale::scaling::{Kind, Outcome};
 use dropscale::worker::EventKind;
@@ -15,11 +14,14 @@ use jiff::SignedDuration;
 use super::decisions::with_target;
 use super::{Example, MINUTES, example, now, s};
 
-/// Returns the record of a step of a series, with this field for its end.
-fn work(end: &str) -> WorkRecord {
-    let tag =
-        format!("dropscale-work:web:1780000000-0:01:reboot:2-8-1779999000-02:{end}:2:web002:ci-7");
-    WorkRecord::parse("web", &tag).unwrap()
+/// Returns the event of an operation. `work` has the fields of its record from the task to the result.
+fn recorded(work: &str, has_scaling: bool) -> EventKind {
+    let tag = format!("dropscale-work:web:1780000000-0:01:{work}:2:web002:ci-7");
+    let mut observation = Observation::empty(now());
+    observation.work_records = Arc::new([WorkRecord::parse("web", &tag).unwrap()]);
+    let scaling = "dropscale-log:web:1780000000:6:9:cpu-84-60:bastion__web002";
+    let scalings = ScalingRecord::parse_all("web", has_scaling.then_some(scaling));
+    EventKind::Recorded(Arc::clone(&Ledger::new(Records::of(&observation, &scalings)).entries()[0]))
 }
 
 pub fn events() -> Vec<Example> {
@@ -32,12 +34,6 @@ pub fn events() -> Vec<Example> {
         status: Some(503),
         message: s("busy"),
     };
-    let record = ScalingRecord::new(
-        now(),
-        (6, 9),
-        RecordedReason::Target(Metric::Cpu, 84.0, 60.0),
-        "bastion",
-    );
     let all = [
         EventKind::Autoscaling { on: true },
         EventKind::AutoscalingRefused(Refusal::ReadOnly),
@@ -60,23 +56,15 @@ pub fn events() -> Vec<Example> {
             droplets: vec![DropletId(2), DropletId(3)],
             names: s("web002, web003"),
         },
-        EventKind::Scaled(record.clone().with_droplets(&["web006"])),
-        EventKind::Scaled(record),
-        EventKind::Worked { record: work("1780000060-done"), is_running: false, planned: None },
-        EventKind::Worked { record: work("1780000060-refused"), is_running: false, planned: None },
-        EventKind::Worked { record: work("1780000060-failed"), is_running: false, planned: None },
-        EventKind::Worked {
-            record: WorkRecord { task: Task::Add, position: None, ..work("1780000060-failed") },
-            is_running: false,
-            planned: Some((4, 7)),
-        },
-        EventKind::Worked { record: work(""), is_running: true, planned: None },
-        EventKind::Worked { record: work(""), is_running: false, planned: None },
-        EventKind::Released {
-            ended_at: None,
-            level: Level::Info,
-            text: s("Release of web-v2 by ci-7 is running"),
-        },
+        recorded("up::1780000060-done", true),
+        recorded("up::1780000060-failed", true),
+        recorded("up::1780000060-failed", false),
+        recorded("up::", true),
+        recorded("reboot:2-8-1779999000-02:1780000060-done", false),
+        recorded("reboot::1780000060-refused", false),
+        recorded("reboot::1780000060-failed", false),
+        recorded("run::1780000060-stopped", false),
+        recorded("detach::", false),
         EventKind::ServingChanged { from: 5, to: 4 },
         EventKind::Finding {
             level: Level::Warning,

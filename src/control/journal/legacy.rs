@@ -40,7 +40,7 @@ fn droplets<'a>(records: impl Iterator<Item = &'a Record>) -> BTreeSet<DropletId
 /// The record of an adopted clone.
 pub(super) fn adoption(cluster: &str, droplet: &Droplet, nonce: &Nonce, at: Timestamp) -> Record {
     Record {
-        operation: Some(nonce.to_string()),
+        operation: Some(nonce.clone()),
         kind: Some(ADOPT.to_owned()),
         reason: Some("created by an earlier version".to_owned()),
         droplet: Some(droplet.id.0),

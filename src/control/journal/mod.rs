@@ -102,7 +102,7 @@ impl Journal {
         let Some(writer) = &self.writer else { return };
         let record = Record {
             account: self.account.clone(),
-            operation: Some(nonce.to_string()),
+            operation: Some(nonce.clone()),
             kind: Some(kind.key().to_owned()),
             reason: Some("requested by hand".to_owned()),
             droplet: droplet.map(|droplet| droplet.id.0),

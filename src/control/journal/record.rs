@@ -1,13 +1,17 @@
 //! A line of the journal. Other versions of dropscale can read it: missing fields are unknown, new
 //! ones are ignored.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Author;
-use crate::control::scaling::{CloneProgress, Kind, OperationState, Outcome};
+use crate::control::scaling::{CloneProgress, Kind, OperationState, Outcome, Phase};
 use crate::io::cloud::SentRequest;
+use crate::model::cluster::Nonce;
+use crate::model::ledger::Detail;
 use crate::model::policy::{Decision, Explanation};
 
 /// The version of the format, which is the first field of each line.
@@ -49,7 +53,10 @@ pub struct Record {
     pub who: Author,
     /// The id of the operation, as in its tags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operation: Option<String>,
+    pub operation: Option<Nonce>,
+    /// The earlier operations that a recovery continues, or the release that a step belongs to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub part_of: Vec<Nonce>,
     /// The kind of operation, such as `up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
@@ -91,6 +98,7 @@ impl Record {
             event,
             who: Author::default(),
             operation: None,
+            part_of: Vec::new(),
             kind: None,
             reason: None,
             droplet: None,
@@ -118,7 +126,7 @@ impl Record {
         kind: Kind,
     ) -> Self {
         Self {
-            kind: Some(kind.key().to_owned()),
+            kind: Some(stored_kind(kind)),
             text: Some(decision.sentence(why).plain()),
             reason: Some(why.cause.plain()),
             decision: serde_json::to_value(decision).ok(),
@@ -135,10 +143,13 @@ impl Record {
         event: RecordKind,
     ) -> Self {
         let names: Vec<&str> = clones.iter().filter_map(|clone| clone.name.as_deref()).collect();
+        let part_of: BTreeSet<&Nonce> =
+            clones.iter().filter_map(|it| it.part_of.as_ref()).collect();
         let droplet = if let [clone] = clones { clone.droplet } else { None };
         Self {
-            operation: Some(state.nonce.to_string()),
-            kind: json_name(&state.kind),
+            operation: Some(state.nonce.clone()),
+            part_of: part_of.into_iter().cloned().collect(),
+            kind: Some(stored_kind(state.kind)),
             reason: Some(state.reason.clone()),
             droplet: droplet.map(|id| id.0),
             droplet_name: (!names.is_empty()).then(|| names.join(", ")),
@@ -155,9 +166,33 @@ impl Record {
         Self { outcome: Some(word.to_owned()), text: Some(outcome.text().plain()), ..self }
     }
 
+    pub(crate) fn has_outcome(&self, word: &str) -> bool {
+        self.outcome.as_deref() == Some(word)
+    }
+
+    pub(crate) fn is_in(&self, phase: Phase) -> bool {
+        self.phase.is_some() && self.phase == json_name(&phase)
+    }
+
     pub(crate) fn operation_kind(&self) -> Option<Kind> {
         Kind::from_key(self.kind.as_deref()?)
     }
+}
+
+impl Detail for &Record {
+    fn operation(&self) -> Option<&Nonce> {
+        self.operation.as_ref()
+    }
+
+    fn part_of(&self) -> &[Nonce] {
+        &self.part_of
+    }
+}
+
+/// The deletion of idle queue workers is stored as a recovery, so that each scale-down counts once.
+fn stored_kind(kind: Kind) -> String {
+    let kind = if kind.is_recovery() { Kind::Recover } else { kind };
+    kind.key().to_owned()
 }
 
 /// Returns the name of a value in JSON.

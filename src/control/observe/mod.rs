@@ -322,7 +322,7 @@ impl Observer {
             if Box::pin(self.forget_foreign_cache(&observation)).await {
                 observation = self.read().await?;
             }
-            Box::pin(self.tags.catch_up(&self.cloud, &self.spec, &observation, start)).await;
+            Box::pin(self.tags.catch_up(&self.cloud, &self.spec, &mut observation, start)).await;
             Box::pin(self.run_own_checks(&mut observation)).await;
             // The checks can take long, and the decision needs current values.
             Box::pin(self.read_custom_metrics(observation.at)).await;

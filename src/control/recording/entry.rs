@@ -14,8 +14,8 @@ use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseKind, ReleaseState,
-    Role, Size, Timing, elapsed,
+    Droplet, DropletId, DropletStatus, Health, Member, Nonce, Observation, ReleaseKind,
+    ReleaseState, Role, Size, Timing, elapsed,
 };
 use crate::model::findings::Level;
 
@@ -214,9 +214,12 @@ pub struct RecordedEvent {
     /// Unknown before 0.12.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) topic: Option<Topic>,
-    /// The time of the scale-up whose clones the event is about. Unknown before 0.14.0.
+    /// The ID of the operation that has reported the event of itself. Unknown before 0.15.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) scaled_at: Option<i64>,
+    pub(crate) nonce: Option<Nonce>,
+    /// The operations that this one continues, or whose effect the event is.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) part_of: Vec<Nonce>,
 }
 
 impl RecordedEvent {
@@ -231,17 +234,17 @@ impl RecordedEvent {
             symptom: None,
             witness: None,
             topic: None,
-            scaled_at: None,
+            nonce: None,
+            part_of: Vec::new(),
         }
     }
 
     /// Returns the event as the process that recorded it has shown it, as far as that is known.
     pub(crate) fn restore(&self) -> Event {
-        // Before 0.14.0, the steps of a release had a witness, but no topic.
-        let topic = self.topic.or(self.witness.map(|_| Topic::ReleaseStep));
         Event {
-            topic,
-            scaled_at: self.scaled_at.map(time),
+            topic: self.topic,
+            operation: self.nonce.clone(),
+            part_of: self.part_of.clone(),
             ..Event::new(0, time(self.at), self.restore_kind())
         }
     }

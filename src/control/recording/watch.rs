@@ -256,7 +256,8 @@ impl StateRecorder {
             let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text().plain());
             recorded.witness = cluster.witness(event);
             recorded.topic = event.topic;
-            recorded.scaled_at = event.scaled_at.map(jiff::Timestamp::as_second);
+            recorded.nonce.clone_from(&event.operation);
+            recorded.part_of.clone_from(&event.part_of);
             match &event.kind {
                 EventKind::OperationStarted { kind, reason, .. } => {
                     recorded.operation = Some((kind.key().to_owned(), reason.plain()));

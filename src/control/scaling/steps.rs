@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState};
-use crate::model::cluster::{CurrentWork, DropletStatus, Member, Timing, WorkKind};
+use crate::model::cluster::{CurrentWork, DropletStatus, Member, Task, Timing, WorkKind};
 use crate::model::policy::ScalingAction;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -155,8 +155,6 @@ fn has_entered(phases: &[PhaseState], phase: Phase) -> bool {
 impl From<WorkKind> for Kind {
     fn from(kind: WorkKind) -> Self {
         match kind {
-            WorkKind::Add => Self::Up,
-            WorkKind::Remove => Self::Down,
             WorkKind::Task(task) | WorkKind::AfterTask(task) => task.into(),
             WorkKind::Replace => Self::Replacement,
             WorkKind::Unknown => Self::Recover,
@@ -173,7 +171,7 @@ pub(crate) fn reconstruct(work: &CurrentWork<'_>) -> OperationState {
     for member in &work.droplets {
         let clone = clone_progress(kind, member, started_at);
         match work.kind {
-            WorkKind::Add | WorkKind::Remove => clones.push(clone),
+            WorkKind::Task(Task::Add | Task::Remove) => clones.push(clone),
             WorkKind::Task(_) | WorkKind::AfterTask(_) | WorkKind::Replace => {
                 clones.push(CloneProgress { phases: Vec::new(), ..clone });
             }
@@ -214,7 +212,7 @@ fn clone_progress(kind: Kind, member: &Member, started_at: Timestamp) -> ClonePr
         .collect();
     let droplet = Some(member.droplet.id);
     let name = Some(member.droplet.name.clone());
-    CloneProgress { droplet, name, phases, outcome: None }
+    CloneProgress { droplet, name, phases, ..CloneProgress::default() }
 }
 
 #[cfg(test)]

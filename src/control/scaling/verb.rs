@@ -6,16 +6,14 @@ use crate::model::cluster::{Task, Verb, short_list};
 impl Kind {
     /// Returns the verb of an operation that does one thing to all of its droplets.
     pub(crate) fn verb(self) -> Option<Verb> {
-        Some(match self.whole() {
-            Self::Up => Verb::ADD,
-            Self::Down => Verb::REMOVE,
-            _ => self.task()?.verb(),
-        })
+        Some(self.task()?.verb())
     }
 
-    /// Returns what the work record says that such an operation writes at its start, if any.
+    /// Returns what such an operation does to each of its droplets, if that is always the same.
     pub(crate) fn task(self) -> Option<Task> {
-        Some(match self {
+        Some(match self.whole() {
+            Self::Up => Task::Add,
+            Self::Down => Task::Remove,
             Self::Detach => Task::Detach,
             Self::Attach => Task::Attach,
             Self::PowerOn => Task::PowerOn,
@@ -30,6 +28,8 @@ impl Kind {
 impl From<Task> for Kind {
     fn from(task: Task) -> Self {
         match task {
+            Task::Add => Self::Up,
+            Task::Remove => Self::Down,
             Task::Detach => Self::Detach,
             Task::Attach => Self::Attach,
             Task::PowerOn => Self::PowerOn,
@@ -37,7 +37,6 @@ impl From<Task> for Kind {
             Task::PowerCycle => Self::PowerCycle,
             Task::Command => Self::Roll,
             Task::Recover => Self::Recover,
-            Task::Add => Self::Up,
             Task::Pause => Self::Pause,
             Task::Resume => Self::Resume,
             Task::SetLimits | Task::EndLimits => Self::Limit,

@@ -17,7 +17,6 @@ pub(crate) use control_loop::event::Topic;
 pub use control_loop::event::{Event, EventKind, Witness};
 pub(crate) use control_loop::expected::ExpectedCluster;
 pub(crate) use control_loop::outage::Outage;
-pub(crate) use control_loop::records::name_setting;
 pub(crate) use control_loop::review::{Review, Reviews, start_reviews};
 pub(crate) use control_loop::shared_cache::{CacheStore, SharedCache};
 pub(crate) use control_loop::start::start_with_cache;

@@ -20,16 +20,6 @@ pub struct SentRequest {
     pub id: Option<String>,
 }
 
-impl SentRequest {
-    /// Returns the tag if this request has successfully added one to a droplet.
-    pub(crate) fn attached_tag(&self) -> Option<&str> {
-        if !matches!(self.status, Some(200..300)) {
-            return None;
-        }
-        self.request.strip_prefix("POST /v2/tags/")?.strip_suffix("/resources")
-    }
-}
-
 /// A list of the most recent requests, which all of its clones share.
 #[derive(Debug, Clone, Default)]
 pub struct RecentRequests(Arc<Mutex<VecDeque<SentRequest>>>);

@@ -36,8 +36,6 @@ pub(crate) struct CurrentWork<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WorkKind {
-    Add,
-    Remove,
     Task(Task),
     /// A series has finished this task on its droplets, and waits before its next step.
     AfterTask(Task),
@@ -93,8 +91,6 @@ impl CurrentWork<'_> {
     /// Returns what follows the machine in a sentence about these droplets: `is rebooting web003`.
     pub fn predicate(&self, droplets: &str) -> String {
         let verb = match self.kind {
-            WorkKind::Add => Verb::ADD,
-            WorkKind::Remove => Verb::REMOVE,
             WorkKind::Task(task) => task.verb(),
             WorkKind::Replace => Verb::REPLACE,
             WorkKind::AfterTask(task) => return format!("has {}", task.verb().perfect(droplets)),
@@ -139,7 +135,7 @@ impl CurrentWork<'_> {
 
     pub fn is_release_step(&self, observation: &Observation) -> bool {
         observation.releasing.is_some()
-            && matches!(self.kind, WorkKind::Add | WorkKind::Remove)
+            && matches!(self.kind, WorkKind::Task(Task::Add | Task::Remove))
             && self.droplets.iter().any(|member| observation.is_moved_by_release(member))
     }
 
@@ -149,7 +145,7 @@ impl CurrentWork<'_> {
 
     fn passed(&self, observation: &Observation) -> Duration {
         // An addition can get further clones while it runs.
-        if self.kind == WorkKind::Add
+        if self.kind == WorkKind::Task(Task::Add)
             && let Some(newest) = self.droplets.last()
         {
             return elapsed(newest.droplet.created_at, observation.at);
@@ -159,11 +155,11 @@ impl CurrentWork<'_> {
 
     fn usual_time(&self, observation: &Observation) -> Duration {
         match self.kind {
-            WorkKind::Add => {
+            WorkKind::Task(Task::Add) => {
                 let creation_time = observation.creation_time.unwrap_or(CREATION_TIME);
                 creation_time + observation.preparation_time() + JOINING_TIME
             }
-            WorkKind::Remove => REMOVAL_TIME,
+            WorkKind::Task(Task::Remove) => REMOVAL_TIME,
             WorkKind::Task(Task::Detach) => Duration::ZERO,
             WorkKind::Task(_) | WorkKind::AfterTask(_) | WorkKind::Replace | WorkKind::Unknown => {
                 RETURN_TIME
@@ -235,11 +231,11 @@ impl Observation {
             _ => false,
         });
         if !added.is_empty() {
-            return (WorkKind::Add, self.with_finished_siblings(&added));
+            return (WorkKind::Task(Task::Add), self.with_finished_siblings(&added));
         }
         let removed = unfinished(&|it| matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
         if !removed.is_empty() {
-            return (WorkKind::Remove, removed);
+            return (WorkKind::Task(Task::Remove), removed);
         }
 
         let rolling = unfinished(&Member::is_rolling);
@@ -261,11 +257,12 @@ impl Observation {
         }
         let handed_over = unfinished(&Member::is_being_added);
         // So has any other machine, whereas the machine of an addition usually continues it.
-        let is_of_holder = |clone: &&Member| clone.addition().map(|it| it.host) == lock.host;
+        let is_of_holder =
+            |clone: &&Member| clone.droplet.addition().map(|it| it.host) == lock.host;
         if handed_over.is_empty() || (may_lack_record && !handed_over.iter().any(is_of_holder)) {
             return (WorkKind::Unknown, Vec::new());
         }
-        (WorkKind::Add, handed_over)
+        (WorkKind::Task(Task::Add), handed_over)
     }
 
     /// Returns these new clones, and those of the same scale-up that already serve.

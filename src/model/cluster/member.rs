@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Motive, Reading,
-    Role, ScalingRecord, Stage, Tag, TagValue, elapsed,
+    Role, ScalingRecord, Stage, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half
@@ -110,15 +110,7 @@ impl Member {
 
     /// Returns the start of the scale-up that has created this clone.
     pub(crate) fn added_at(&self) -> Option<Timestamp> {
-        Some(self.addition()?.started_at())
-    }
-
-    /// Returns the record of the scale-up that has created the clone.
-    pub(crate) fn addition(&self) -> Option<ScalingRecord> {
-        self.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
-            TagValue::ScalingRecord(record) => Some(record),
-            _ => None,
-        })
+        Some(self.droplet.addition()?.started_at())
     }
 
     /// Returns true if it was only added to try the health check, and does not pass it. No other

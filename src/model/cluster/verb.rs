@@ -7,6 +7,7 @@ pub(crate) struct Verb {
     base: &'static str,
     ongoing: &'static str,
     past: &'static str,
+    participle: &'static str,
     /// What follows the object, with its leading space.
     particle: &'static str,
 }
@@ -18,11 +19,15 @@ impl Verb {
     pub const DELETE: Self = Self::new("delete", "deleting", "deleted");
     pub const RELEASE: Self = Self::new("release", "releasing", "released");
     pub const RENEW: Self = Self::new("renew", "renewing", "renewed");
+    pub const COMPLETE: Self = Self::new("complete", "completing", "completed");
     pub const ROLL_BACK: Self = Self::new("roll back to", "rolling back to", "rolled back to");
-    pub const RUN: Self = Self::new("run", "running", "run");
-    pub const RUN_COMMAND: Self =
-        Self::new("run a command on", "running a command on", "run a command on");
-    pub const TAKE_OUT: Self = Self { particle: " out", ..Self::new("take", "taking", "taken") };
+    pub const RUN: Self = Self { participle: "run", ..Self::new("run", "running", "ran") };
+    pub const RUN_COMMAND: Self = Self {
+        participle: "run a command on",
+        ..Self::new("run a command on", "running a command on", "ran a command on")
+    };
+    pub const TAKE_OUT: Self =
+        Self { participle: "taken", particle: " out", ..Self::new("take", "taking", "took") };
     pub const PUT_BACK: Self = Self { particle: " back", ..Self::new("put", "putting", "put") };
     pub const POWER_ON: Self =
         Self { particle: " on", ..Self::new("power", "powering", "powered") };
@@ -32,10 +37,11 @@ impl Verb {
     pub const RESUME: Self = Self::new("resume", "resuming", "resumed");
     pub const SET: Self = Self::new("set", "setting", "set");
     pub const END: Self = Self::new("end", "ending", "ended");
-    pub const FORGET: Self = Self::new("forget", "forgetting", "forgotten");
+    pub const FORGET: Self =
+        Self { participle: "forgotten", ..Self::new("forget", "forgetting", "forgot") };
 
     const fn new(base: &'static str, ongoing: &'static str, past: &'static str) -> Self {
-        Self { base, ongoing, past, particle: "" }
+        Self { base, ongoing, past, participle: past, particle: "" }
     }
 
     /// Returns a phrase such as `put web001 back`.
@@ -48,9 +54,14 @@ impl Verb {
         format!("{} {object}{}", self.ongoing, self.particle)
     }
 
+    /// Returns a phrase such as `took web001 out`.
+    pub fn past(self, object: &str) -> String {
+        format!("{} {object}{}", self.past, self.particle)
+    }
+
     /// Returns a phrase that follows `has`, such as `taken web001 out`.
     pub fn perfect(self, object: &str) -> String {
-        format!("{} {object}{}", self.past, self.particle)
+        format!("{} {object}{}", self.participle, self.particle)
     }
 
     /// Returns a clause such as `web001 has been put back`, about this many droplets.
@@ -59,6 +70,6 @@ impl Verb {
             return format!("a command has run on {names}");
         }
         let has = if count == 1 { "has" } else { "have" };
-        format!("{names} {has} been {}{}", self.past, self.particle)
+        format!("{names} {has} been {}{}", self.participle, self.particle)
     }
 }

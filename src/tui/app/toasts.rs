@@ -11,7 +11,6 @@ use crate::control::worker::{
 use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
-use crate::tui::pages::is_detail;
 use crate::tui::status::repeats_problem;
 use crate::tui::tab::Tab;
 use crate::tui::view::View;
@@ -50,7 +49,7 @@ fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
     let is_release_step = cluster.witness(event) == Some(Witness::Actor);
     let is_in_headline = matches!(event.topic, Some(Topic::Errors | Topic::ReleaseFailure));
     let is_effect =
-        matches!(event.kind, EventKind::FindingResolved { .. }) && is_detail(event, cluster);
+        matches!(event.kind, EventKind::FindingResolved { .. }) && !event.part_of.is_empty();
     is_in_headline
         || is_effect
         || cluster.is_ongoing(event)

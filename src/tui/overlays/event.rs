@@ -7,6 +7,7 @@ use ratatui::text::{Line, Span};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::{Advice, DropletId};
+use crate::model::ledger::Length;
 use crate::tui::format::{clock, date};
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
@@ -24,7 +25,11 @@ pub struct EventDetails {
 impl EventDetails {
     pub fn new(event: Event, mut details: Vec<Event>) -> Self {
         details.sort_by_key(|detail| detail.at);
-        Self { title: "Event", text: event.text(), event, related: details, scroll: 0 }
+        let text = match &event.kind {
+            EventKind::Recorded(entry) => entry.describe(Length::Full).into(),
+            kind => kind.text(),
+        };
+        Self { title: "Event", text, event, related: details, scroll: 0 }
     }
 
     pub fn of_incident(heading: Event, headline: Advice, events: Vec<Event>) -> Self {
@@ -44,10 +49,11 @@ impl EventDetails {
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
         let mut lines = vec![fact(theme, "Time", date(self.event.at, &context.options.zone))];
-        if let EventKind::Worked { record, .. } = &self.event.kind
-            && record.end.is_some()
-        {
-            lines.push(fact(theme, "Started", date(record.at, &context.options.zone)));
+        if let EventKind::Recorded(entry) = &self.event.kind {
+            if let Some(end) = entry.end() {
+                lines.push(fact(theme, "Ended", date(end.at, &context.options.zone)));
+            }
+            lines.push(fact(theme, "By", entry.author()));
         }
         if self.event.count > 1 {
             lines.push(fact(

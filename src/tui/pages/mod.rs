@@ -16,7 +16,6 @@ mod why;
 
 pub use account::AccountPage;
 pub use droplet::DropletPage;
-pub use events::is_detail;
 pub use final_logs::FinalLogsPage;
 pub use login::LoginPage;
 pub use logs::LogsPage;

@@ -94,7 +94,7 @@ impl<'a> RunningOperation<'a> {
         let is_release_step = of_release.is_some();
         let predicate = match (of_release, work.kind) {
             (Some(activity), _) => format!("is {activity}"),
-            (None, WorkKind::Add | WorkKind::Remove) => {
+            (None, WorkKind::Task(Task::Add | Task::Remove)) => {
                 format!("is {}", state.kind.words().activity.to_lowercase())
             }
             (None, WorkKind::Unknown) => work.predicate("this cluster"),

@@ -48,8 +48,8 @@ async fn a_release_and_its_rejection_are_told_once_and_with_the_reason() {
     screen.keys("i");
     screen.expect("%: web-v3 was rejected");
     for list in night.both_lists().await {
-        assert_eq!(list.matches("Release of web-v3 by ").count(), 1, "{list}");
-        assert!(list.contains(" failed: ") && list.contains("server errors"), "{list}");
+        assert_eq!(list.matches("release web-v3: ").count(), 1, "{list}");
+        assert!(list.contains("Failed to release") && list.contains("server errors"), "{list}");
     }
 }
 
@@ -97,7 +97,7 @@ async fn a_release_during_errors_is_a_step_of_their_incident_and_not_its_cause()
     let headlines = present.headlines();
     assert_eq!(present.incidents.len(), 1, "{headlines}");
     present.screen.resize(200, 60);
-    present.screen.expect("Release of web-v3 by ");
+    present.screen.expect("Failed to release web-v3");
     assert!(!headlines.contains("web-v3"), "{headlines}");
 }
 

@@ -327,7 +327,8 @@ fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let old = r#""kind":"recover","reason":"an earlier operation is unfinished""#;
     let text = fs::read_to_string(&journal)
         .unwrap()
-        .replace(r#""kind":"down","reason":"no jobs are left""#, old);
+        .replace(r#""kind":"recover","reason":"no jobs are left""#, old)
+        .replace("part_of", "unknown");
     fs::write(&journal, &text).unwrap();
     let history = program(home.path(), &api, &["history", "-o", "text"])
         .env_remove("API_TOKEN")

@@ -223,8 +223,8 @@ async fn the_events_have_the_start_and_the_end_of_what_others_do() {
 
     let clone = bench.look().await.members.last().unwrap().droplet.id;
     for (change, event) in [
-        (dropscale::scaling::Change::Detach(clone), "has taken web001 out"),
-        (dropscale::scaling::Change::Attach(clone), "has put web001 back"),
+        (dropscale::scaling::Change::Detach(clone), "Took web001 out"),
+        (dropscale::scaling::Change::Attach(clone), "Put web001 back"),
     ] {
         assert!(bench.run(change).await.outcome.unwrap().is_done());
         page.frames_until(event).await;
@@ -232,8 +232,8 @@ async fn the_events_have_the_start_and_the_end_of_what_others_do() {
 
     bench.world.with(|world| world.add_snapshot("next", Flaw::None));
     let _deploy = release_elsewhere(&bench, "next").await;
-    page.frames_until("✓ Release of next by ").await;
-    page.screen.keys("/Release of");
+    page.frames_until("✓ Released next in ").await;
+    page.screen.keys("/Released next");
     page.screen.press(KeyCode::Enter);
     page.screen.press(KeyCode::Enter);
     page.screen.expect("next is being released");

@@ -541,8 +541,8 @@ async fn a_take_out_passes_a_change_that_waits_for_its_recovery_and_leaves_it_wa
     assert!(!bench.clones()[2].attached);
 
     bench.by_hand("web001", |world, id| world.set_unhealthy(id, false));
-    terminal.until(|cluster| started(cluster).len() == 3).await;
-    assert_eq!(started(&terminal.cluster()), ["recover", "detach", "reboot"]);
+    assert_eq!(started(&terminal.cluster()), ["recover"]);
+    terminal.until(|cluster| started(cluster) == ["recover", "reboot"]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,17 +1,18 @@
 //! Each operation is the same row of the events in every interface, whichever process has run it.
 
+use std::future::pending;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crossterm::event::KeyCode;
 use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{DropletId, Nonce, Pause, TemporaryLimits};
+use dropscale::cluster::{DropletId, Nonce, Pause, Task, TemporaryLimits, WorkRecord};
 use dropscale::control::journal::{Author, JournalWriter};
 use dropscale::control::recording::{Playback, RecordedPeriod, Recorder, record_state};
-use dropscale::scaling::{Change, Operation, Phase, RollingTask, Selection};
+use dropscale::scaling::{Change, Operation, OperationState, Phase, RollingTask, Selection};
 use dropscale::simulator::{ApiError, ApiFault};
 use dropscale::tui::{Options, RecordedPast, fixtures};
 use dropscale::worker::{
@@ -147,16 +148,24 @@ struct Row {
     time: String,
     /// The symbol and the text.
     text: String,
+    /// Empty if the row has no record, or no room for its author.
+    author: String,
 }
 
 /// Returns the rows, the oldest first, without what a process adds after a gap or to a failure.
 fn rows(screen: &Screen) -> Vec<Row> {
-    let pattern = Regex::new("([0-9:]{8}) (✗ [^:]*?|[✓·!▲▼] .*?)(?:  |: the |: [0-9]|│)").unwrap();
+    let pattern =
+        Regex::new("([0-9:]{8}) (✗ [^:]*?|[✓·!▲▼] .*?)(?:  |: the |: [0-9]|: web|│)").unwrap();
     let text = screen.text();
-    let mut rows: Vec<Row> = pattern
-        .captures_iter(&text)
-        .map(|row| Row { time: row[1].to_owned(), text: row[2].to_owned() })
-        .collect();
+    let author = Regex::new("  ((?:[a-z]+ on )?ci-[0-9]) ").unwrap();
+    let mut rows = Vec::new();
+    for line in text.lines() {
+        let Some(row) = pattern.captures(line) else { continue };
+        // Only the machine of a failure knows its reason, which takes the room of the author.
+        let author = author.captures(line).filter(|_| !row[2].starts_with('✗'));
+        let author = author.map_or_default(|found| found[1].to_owned());
+        rows.push(Row { time: row[1].to_owned(), text: row[2].to_owned(), author });
+    }
     rows.reverse();
     rows
 }
@@ -186,7 +195,7 @@ async fn an_interface_that_opens_during_an_addition_lists_no_loss() {
         let rows = rows(&machines.screen(&late));
         assert_eq!(
             texts(&rows),
-            ["▲ ci-7 adds web004, web005, web006 (4 → 7): requested by hand"],
+            ["▲ Added web004, web005, web006 (4 → 7): requested by hand"],
             "after {seconds}s"
         );
     }
@@ -200,10 +209,7 @@ async fn clones_that_are_confirmed_late_are_one_row() {
     let rows = machines.common_rows().await;
     assert_eq!(
         texts(&rows),
-        [
-            "▲ 0 → 4 droplets serving",
-            "▲ ci-7 adds web004, web005, web006 (4 → 7): requested by hand"
-        ]
+        ["▲ 0 → 4 droplets serving", "▲ Added web004, web005, web006 (4 → 7): requested by hand"]
     );
 
     let mut screen = machines.screen(&machines.actor);
@@ -224,13 +230,75 @@ async fn a_removal_is_one_row() {
     machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
     assert_eq!(
         texts(&machines.common_rows().await),
-        ["▼ ci-7 removes web002 (3 → 2): requested by hand"]
+        ["▼ Removed web002 (3 → 2): requested by hand"]
     );
     for rows in machines.histories().await {
         assert!(
             matches!(&rows[..], [[what, name, ..]] if what == "down" && name == "web002"),
             "{rows:?}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_changes_its_verb_when_a_recovery_has_finished_it() {
+    let machines = Machines::start(cluster(3, "")).await;
+    let (report, started) = watch_for(Phase::Drain);
+    let controller = machines.bench.controller().with_host("ci-8".into());
+    controller.run(Operation::requested(Change::Down(Selection::Count(1))), report, started).await;
+    sleep(MINUTE).await;
+    let screen = machines.screen(&machines.watcher);
+    screen.expect("Removing web003 (4 → 3): web003 is only partly removed");
+
+    machines.run(Change::Recover, MINUTE * 3).await;
+    let rows = machines.common_rows().await;
+    assert_eq!(texts(&rows), ["▼ Removed web003 (4 → 3): requested by hand"]);
+    assert_eq!(rows[0].author, "ci-8");
+    for rows in machines.histories().await {
+        assert_eq!(rows, [["down", "web003", "4 → 3 droplets", "ci-8"]]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_ledger_reads_the_work_records_of_scalings() {
+    let machines = Machines::start(cluster(2, "")).await;
+    machines.run(Change::Up(1), MINUTE * 4).await;
+    machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
+
+    let state = Arc::clone(&machines.watcher.state.borrow());
+    let observation = state.clusters[0].observation().unwrap();
+    let tasks: Vec<Task> = observation.scaling_work.iter().map(|record| record.task).collect();
+    assert_eq!(tasks, [Task::Add, Task::Remove]);
+    assert_eq!(*observation.work_records, []);
+    let mut tags = observation.members.iter().flat_map(|member| &member.droplet.tags);
+    assert!(!tags.any(|tag| tag.starts_with("dropscale-work:")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scaling_succeeds_although_its_work_record_cannot_be_written() {
+    for change in [Change::Up(1), Change::Down(Selection::Count(1))] {
+        let bench = cluster(2, "");
+        let is_ending = Arc::new(AtomicBool::new(false));
+        let are_tags_broken = Arc::clone(&is_ending);
+        bench.world.with(|world| {
+            world.inject(move |call| {
+                let is_creation = call.method == "POST" && call.path == "/v2/tags";
+                let hangs = is_creation && are_tags_broken.load(Ordering::Relaxed);
+                if hangs { ApiFault::Hangs } else { ApiFault::None }
+            });
+        });
+        let report = Arc::new(move |state: &OperationState| {
+            if state.current().is_some_and(|it| it.phase == Phase::Cleanup) {
+                is_ending.store(true, Ordering::Relaxed);
+            }
+        });
+        let state = bench.controller().run(Operation::requested(change), report, pending()).await;
+        assert!(state.outcome.as_ref().unwrap().is_done(), "{state:?}");
+
+        let records = bench.world.with(|world| {
+            WorkRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag))
+        });
+        assert!(records.iter().all(|record| record.end.is_none()), "{records:?}");
     }
 }
 
@@ -242,10 +310,8 @@ async fn both_steps_of_a_replacement_name_the_clone_that_it_replaces() {
     machines.actor.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
     sleep(MINUTE * 10).await;
 
-    let expected = [
-        "▲ ci-7 adds web003 (3 → 4): replacing web001",
-        "▼ ci-7 removes web001 (4 → 3): replacing web001",
-    ];
+    let expected =
+        ["▲ Added web003 (3 → 4): replacing web001", "▼ Removed web001 (4 → 3): replacing web001"];
     assert_eq!(texts(&machines.common_rows().await), expected);
     machines.histories().await;
     let elsewhere = tempfile::tempdir().unwrap();
@@ -281,9 +347,9 @@ async fn an_addition_whose_clone_is_deleted_again_has_failed_on_every_machine() 
             let screen = machines.screen(handle);
             let rows = rows(&screen);
             let mut texts = texts(&rows);
-            texts.retain(|text| text.contains("ci-7"));
+            texts.retain(|text| text.to_lowercase().contains("add"));
             let is_one_failure =
-                matches!(texts[..], [only] if only.starts_with("✗ ci-7 failed to add web003"));
+                matches!(texts[..], [only] if only.starts_with("✗ Failed to add web003"));
             assert!(is_one_failure, "{}", screen.text());
         }
         for rows in machines.histories().await {
@@ -307,7 +373,8 @@ async fn an_addition_that_a_recovery_finishes_has_not_failed() {
     machines.run(Change::Recover, MINUTE * 3).await;
 
     let rows = machines.common_rows().await;
-    assert_eq!(texts(&rows), ["▲ ci-8 adds web003 (3 → 4): requested by hand"]);
+    assert_eq!(texts(&rows), ["▲ Added web003 (3 → 4): requested by hand"]);
+    assert_eq!(rows[0].author, "ci-8");
 }
 
 #[tokio::test(start_paused = true)]
@@ -326,10 +393,10 @@ async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
     }
 
     let expected = [
-        "✓ ci-7 has paused autoscaling for 1h",
-        "✓ ci-7 has resumed autoscaling",
-        "✓ ci-7 has set temporary limits for 59m (min 2, max 4)",
-        "✓ ci-7 has ended the temporary limits",
+        "✓ Paused autoscaling for 1h",
+        "✓ Resumed autoscaling",
+        "✓ Set temporary limits for 59m (min 2, max 4)",
+        "✓ Ended the temporary limits",
     ];
     assert_eq!(texts(&machines.common_rows().await), expected);
     for rows in machines.histories().await {
@@ -365,24 +432,25 @@ async fn the_end_of_a_pause_that_does_not_exist_leaves_no_record() {
 async fn taking_a_droplet_out_and_putting_it_back_are_one_row_each() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Detach(machines.id("web001")), MINUTE).await;
-    assert_eq!(texts(&machines.common_rows().await), ["✓ ci-7 has taken web001 out"]);
+    assert_eq!(texts(&machines.common_rows().await), ["✓ Took web001 out"]);
 
     machines.run(Change::Attach(machines.id("web001")), MINUTE).await;
     let rows = machines.common_rows().await;
-    assert_eq!(texts(&rows), ["✓ ci-7 has taken web001 out", "✓ ci-7 has put web001 back"]);
+    assert_eq!(texts(&rows), ["✓ Took web001 out", "✓ Put web001 back"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reboot_has_its_row_everywhere_and_is_done_at_the_time_of_its_end() {
+async fn a_reboot_has_its_row_everywhere_and_has_the_time_of_its_start() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Reboot(machines.id("web001"), RebootMethod::Graceful), MINUTE * 4).await;
     let rows = machines.common_rows().await;
-    assert_eq!(texts(&rows), ["✓ ci-7 has rebooted web001"]);
+    assert_eq!(texts(&rows), ["✓ Rebooted web001"]);
 
-    let ended_at = machines.actor.state.borrow().clusters[0].operation.as_ref().unwrap().ended_at;
-    let end = fixtures::options().zone.to_datetime(ended_at.unwrap()).time();
-    let distance = end.duration_since(rows[0].time.parse().unwrap());
-    assert!(distance.unsigned_abs() < SECOND * 5, "{rows:?}, {end}");
+    let started_at =
+        machines.actor.state.borrow().clusters[0].operation.as_ref().unwrap().started_at;
+    let start = fixtures::options().zone.to_datetime(started_at).time();
+    let distance = start.duration_since(rows[0].time.parse().unwrap());
+    assert!(distance.unsigned_abs() < SECOND * 5, "{rows:?}, {start}");
 
     let [own, others] = machines.histories().await;
     for rows in [&own, &others] {
@@ -399,15 +467,14 @@ async fn a_failed_command_is_one_row_and_its_process_adds_the_reason() {
     let task = RollingTask { droplets: vec![machines.id("web001")], run };
     machines.run(Change::Roll(task), MINUTE * 2).await;
     let rows = machines.common_rows().await;
-    assert_eq!(texts(&rows), ["✗ ci-7 failed to run a command on web001"]);
+    assert_eq!(texts(&rows), ["✗ Failed to run a command on web001"]);
     machines.screen(&machines.actor).expect("stays outside the load balancer");
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_is_one_row_with_its_verdict() {
-    for (version, row) in
-        [("a", "✓ Release of a by ci-7 took "), ("bad", "✗ Release of bad by ci-7 failed")]
+    for (version, row) in [("a", "✓ Released a in about "), ("bad", "✗ Failed to release bad")]
     {
         let machines = Machines::start(cluster(2, "")).await;
         machines.run(Change::Deploy(machines.bench.request(version).await), MINUTE * 15).await;
@@ -422,9 +489,7 @@ async fn a_release_is_one_row_with_its_verdict() {
             let rows = rows(&screen);
             let mut texts = texts(&rows);
             texts.retain(|text| {
-                text.contains("Release")
-                    || text.contains("released")
-                    || text.contains("release has")
+                !text.contains("server errors after") && text.to_lowercase().contains("release")
                     || text.contains("web00")
             });
             assert!(matches!(texts[..], [only] if only.starts_with(row)), "{}", screen.text());
@@ -446,8 +511,8 @@ async fn an_interruption_is_told_apart_from_a_success_and_a_failure() {
     }
 
     let screen = machines.screen(&machines.watcher);
-    screen.expect("✓ ci-8 has put web001 back without awaiting its check");
-    screen.expect("! ci-8 was interrupted while rebooting web002");
+    screen.expect("✓ Put web001 back without awaiting its check");
+    screen.expect("! Was interrupted while rebooting web002");
 }
 
 #[tokio::test(start_paused = true)]
@@ -490,10 +555,8 @@ async fn a_problem_of_one_removal_is_not_blamed_on_the_next() {
     sleep(MINUTE).await;
     let screen = machines.screen(&late);
     let rows = rows(&screen);
-    let removals: Vec<_> = rows.iter().filter(|row| row.text.contains('→')).collect();
-    assert_eq!(removals.len(), 2, "{}", screen.text());
-    assert!(!removals[1].text.contains("web003"), "{}", screen.text());
-    screen.expect("web003 is only partly removed");
+    assert_eq!(texts(&rows), ["▼ Removed web002 (3 → 2): requested by hand"]);
+    screen.expect("✗ Removing web003 (4 → 3): cannot delete web003");
 }
 
 #[tokio::test(start_paused = true)]
@@ -527,7 +590,7 @@ async fn an_untouched_list_keeps_the_newest_row_in_view() {
 
     let clusters = machines.watcher.state.borrow().clusters.clone();
     screen.update(|state| state.clusters = clusters);
-    screen.expect("ci-7 has taken web002 out");
+    screen.expect("Took web002 out");
 }
 
 #[tokio::test(start_paused = true)]
@@ -566,8 +629,9 @@ async fn every_machine_says_who_has_put_back_what_an_interruption_left_out() {
     machines.run(Change::Recover, MINUTE * 2).await;
 
     let rows = machines.common_rows().await;
-    let expected = ["! ci-8 was interrupted while rebooting web001", "✓ ci-7 has put web001 back"];
+    let expected = ["! Was interrupted while rebooting web001", "✓ Put web001 back"];
     assert_eq!(texts(&rows), expected);
+    assert_eq!([&rows[0].author, &rows[1].author], ["ci-8", "dropscale on ci-7"]);
     for rows in machines.histories().await {
         assert_eq!(
             rows.iter().map(|row| &row[0]).collect::<Vec<_>>(),

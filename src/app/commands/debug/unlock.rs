@@ -80,7 +80,7 @@ fn describe(lock: &Lock, observation: &Observation, environment: &Environment) -
         .state_folder()
         .and_then(|folder| journal::read(&folder).ok())
         .unwrap_or_default();
-    let is_holder = |record: &&Record| record.operation.as_ref() == Some(&lock.nonce.to_string());
+    let is_holder = |record: &&Record| record.operation.as_ref() == Some(&lock.nonce);
     let age = |at| format_duration(elapsed(at, observation.at));
     let holder = match journal.records.iter().find(is_holder) {
         Some(record) => {

@@ -11,12 +11,17 @@ use tokio::time::timeout;
 use super::resolve::CACHE_DURATION;
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Lock, Observation, ScalingRecord, Sign, Tag, WorkRecord, elapsed,
+    ClusterSpec, Droplet, Lock, Nonce, Observation, ScalingRecord, Sign, Tag, WorkRecord, elapsed,
 };
+use crate::model::ledger::{Ledger, Progress, Records};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 const FRESH_TIME: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// At how many refreshes the result of a scaling is looked for. A list can be late, and a killed
+/// operation or an earlier version writes none.
+const RESULT_SEARCHES: u8 = 2;
 
 #[derive(Debug, Clone, Default)]
 pub struct AccountTags {
@@ -29,9 +34,13 @@ pub struct AccountTags {
     all: Arc<BTreeMap<String, bool>>,
     /// The scaling records, the newest last.
     records: Arc<Vec<ScalingRecord>>,
-    /// The work records, the newest last. They include those that droplets have shown since the
+    /// The work records of people's work, the newest last. They include those that droplets have shown since the
     /// last read.
     work: Arc<[WorkRecord]>,
+    /// The work records of additions and removals, the newest last.
+    scaling_work: Arc<[WorkRecord]>,
+    /// How often the result of each recent scaling is still looked for. `None` before the first refresh.
+    awaited_results: Option<BTreeMap<Nonce, u8>>,
     /// The last scaling whose record was looked for, and whether it was still running.
     searched_scaling: Option<(Timestamp, bool)>,
 }
@@ -65,8 +74,11 @@ impl AccountTags {
         let tags = cloud.tags().await?;
         let names = tags.iter().map(|tag| tag.name.as_str());
         self.records = Arc::new(ScalingRecord::parse_all(&spec.clone_prefix, names.clone()));
+        let all = WorkRecord::parse_all(&spec.clone_prefix, names);
+        let (scaling_work, mut work): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|record| record.task.is_scaling());
+        self.scaling_work = WorkRecord::kept(scaling_work, cloud.clock().now()).into();
         // A late list of droplets can lack the lock of new work, which would then seem interrupted.
-        let mut work = WorkRecord::parse_all(&spec.clone_prefix, names);
         work.retain(|it| it.end.is_some() || elapsed(it.at, cloud.clock().now()) > Lock::LEASE);
         self.work = self.with_known_work(work, cloud);
 
@@ -77,23 +89,54 @@ impl AccountTags {
         Ok(())
     }
 
-    /// Reads the tags again if they lack the record of the last scaling: once while it runs, and
-    /// once after it ends. Skips the request if they were already read since `refresh_start`.
+    /// Reads the tags again if they lack a record or a result of a recent scaling, and adds the results to
+    /// the observation. Skips the request if the tags were already read since `refresh_start`.
     pub async fn catch_up(
         &mut self,
         cloud: &ConsistentCloud,
         spec: &ClusterSpec,
-        observation: &Observation,
+        observation: &mut Observation,
         refresh_start: Timestamp,
     ) {
-        let Some(scaled_at) = observation.last_scaled_at() else { return };
+        observation.scaling_work = Arc::clone(&self.scaling_work);
+        let lacks_record = self.search_record(observation);
+        let lacks_result = self.search_results(observation);
+        let was_just_read = self.tried_at.is_some_and(|at| at >= refresh_start);
+        if (lacks_record || lacks_result) && !was_just_read {
+            self.try_read(cloud, spec).await;
+            observation.scaling_work = Arc::clone(&self.scaling_work);
+        }
+    }
+
+    /// Returns true if the record of the last scaling is missing: once while it runs, and once after it ends.
+    fn search_record(&mut self, observation: &Observation) -> bool {
+        let Some(scaled_at) = observation.last_scaled_at() else { return false };
         let scaling = (scaled_at, observation.lock().is_some());
         let was_searched = self.searched_scaling.replace(scaling) == Some(scaling);
         let is_recorded = self.records.last().is_some_and(|record| record.at >= scaled_at);
-        let was_just_read = self.tried_at.is_some_and(|at| at >= refresh_start);
-        if !was_searched && !is_recorded && !was_just_read {
-            self.try_read(cloud, spec).await;
+        !was_searched && !is_recorded
+    }
+
+    /// Returns true if a scaling has ended recently, and its result is missing.
+    fn search_results(&mut self, observation: &Observation) -> bool {
+        let before = self.awaited_results.take();
+        let mut awaited = BTreeMap::new();
+        let mut is_missing = false;
+        for entry in Ledger::new(Records::of(observation, &self.records)).entries() {
+            let Some(scaling) = entry.scaling() else { continue };
+            let searches = match (entry.progress, &before) {
+                (Progress::Running, _) => RESULT_SEARCHES,
+                (Progress::Unknown, Some(before)) => {
+                    let left = before.get(&scaling.id()).copied().unwrap_or(RESULT_SEARCHES);
+                    is_missing |= left > 0;
+                    left.saturating_sub(1)
+                }
+                (Progress::Unknown, None) | (Progress::Ended(_), _) => 0,
+            };
+            awaited.insert(scaling.id(), searches);
         }
+        self.awaited_results = Some(awaited);
+        is_missing
     }
 
     /// Returns all tags of the account, if they were read a moment ago.
@@ -109,7 +152,7 @@ impl AccountTags {
     /// Adds work records to the known ones. Those stay, because a late list can lack them.
     fn with_known_work(&self, records: Vec<WorkRecord>, cloud: &dyn Cloud) -> Arc<[WorkRecord]> {
         let all = WorkRecord::merge(self.work.iter().cloned().chain(records));
-        WorkRecord::kept(&all, cloud.clock().now()).into()
+        WorkRecord::kept(all, cloud.clock().now()).into()
     }
 
     /// Returns all work records, with those on the base droplet. The result of an operation that
@@ -122,7 +165,7 @@ impl AccountTags {
     ) -> Arc<[WorkRecord]> {
         let tags = observation.base_member().into_iter().flat_map(|base| &base.droplet.tags);
         let mut news = WorkRecord::parse_all(&spec.clone_prefix, tags.map(String::as_str));
-        news.retain(|record| !self.work.contains(record));
+        news.retain(|record| !record.task.is_scaling() && !self.work.contains(record));
         if news.is_empty() {
             return Arc::clone(&self.work);
         }

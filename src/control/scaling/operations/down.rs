@@ -63,8 +63,9 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     }
 
     let mut requests = Vec::from(ApiRequest::add_tag("<marker>", "<base>"));
-    requests.push(ApiRequest::create_tag("<log>"));
+    requests.extend(["<log>", "<work>"].map(ApiRequest::create_tag));
     requests.extend(ids.iter().flat_map(|id| removal_requests(*id, intake)));
+    requests.extend([ApiRequest::create_tag("<result>"), ApiRequest::delete_tag("<work>")]);
 
     let count_after = context.count_staying() - clones.len();
     Ok(Plan {
@@ -303,6 +304,7 @@ impl Run {
 
         let planned = self.commit_to(planned, &observation)?;
         let clones = planned.existing();
+        Box::pin(self.record_removal(clones)).await;
         if self.options.is_confirmed && self.spec.has_load_balancer() {
             for clone in clones {
                 self.steering.reversible.allow(clone.droplet);

@@ -180,7 +180,7 @@ impl Change {
         options: PlanOptions<'_>,
     ) -> Result<Plan, Refusal> {
         let mut plan = self.plan_work(&PlanContext { observation, spec, policy, options })?;
-        if self.kind().task().is_some() {
+        if self.kind().task().is_some_and(|task| !task.is_scaling()) {
             plan.add_work_record();
         } else if self.kind().needs_no_lock() {
             plan.add_setting_record();

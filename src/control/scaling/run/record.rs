@@ -3,24 +3,22 @@
 //! The requests for a [`WorkRecord`] bypass the check for stale reads and have a short timeout, so that a
 //! failing API delays the operation as little as possible.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::{Run, lock};
-use crate::control::scaling::{CloneProgress, Kind, Outcome, Phase, Plan};
+use crate::control::scaling::{Kind, Outcome, Plan};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
     DropletId, LargerChange, Member, Motive, Observation, ScalingRecord, SettingTerms, Task,
     WorkEnd, WorkRecord, WorkResult,
 };
 
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a record may delay a change that ends an outage, or the end of a pause or a failure.
-const URGENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a record may delay a change that ends an outage, or the end of a pause.
+pub(super) const URGENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The record of a running operation.
 pub struct StartedWork {
@@ -57,9 +55,7 @@ impl Run {
 
     /// Records the start of the planned work, if this kind of operation has a record.
     pub(super) async fn record_start(&self, plan: &Plan, observation: &Observation) {
-        if self.operation.kind() == Kind::Recover {
-            self.resumed_additions.get_or_init(|| self.unfinished_additions(observation));
-        }
+        self.find_continued(plan, observation);
         let Some(base) = observation.base_member() else { return };
         let droplets: Vec<DropletId> = plan.existing().iter().map(|it| it.droplet).collect();
         let Some(task) = self.task(&droplets, observation) else { return };
@@ -67,18 +63,11 @@ impl Run {
             return;
         };
 
-        let now = self.cloud.clock().now();
         let record = WorkRecord {
-            at: now,
-            millisecond: now.subsec_millisecond(),
-            nonce: self.nonce.clone(),
-            task,
             droplets,
             name: first.droplet.name.clone(),
             position: self.steering.position.clone(),
-            terms: None,
-            end: None,
-            host: self.host.to_string(),
+            ..WorkRecord::new(self.cloud.clock().now(), self.nonce.clone(), task, &self.host)
         };
         let started = self.started_work.get_or_init(|| StartedWork {
             record,
@@ -87,14 +76,6 @@ impl Run {
         });
         let limit = if self.operation.change.is_urgent() { URGENT_TIMEOUT } else { WRITE_TIMEOUT };
         self.try_recording(limit, self.add_record(&started.record, started.base)).await;
-    }
-
-    fn unfinished_additions(
-        &self,
-        observation: &Observation,
-    ) -> BTreeMap<DropletId, ScalingRecord> {
-        let clones = observation.members.iter().filter(|it| it.droplet.pending().is_some());
-        clones.filter_map(|it| Some((it.droplet.id, it.scaling_record(&self.spec)?))).collect()
     }
 
     fn ended_work_tags(&self, base: &Member, observation: &Observation) -> Vec<String> {
@@ -109,7 +90,7 @@ impl Run {
     /// removes the tags of work that is done.
     fn task(&self, droplets: &[DropletId], observation: &Observation) -> Option<Task> {
         if self.operation.kind() != Kind::Recover {
-            return self.operation.kind().task();
+            return self.operation.kind().task().filter(|task| !task.is_scaling());
         }
         let is_left_out = |member: &Member| {
             let end = observation.last_work_on(member).and_then(|record| record.end);
@@ -157,70 +138,18 @@ impl Run {
     pub fn note_setting(&self, task: Task, terms: Option<SettingTerms>) {
         let end = WorkEnd { at: self.cloud.clock().now(), result: WorkResult::Done };
         let started_at = lock(&self.state).started_at;
-        self.changed_setting.get_or_init(|| WorkRecord {
-            at: started_at,
-            millisecond: started_at.subsec_millisecond(),
-            nonce: self.nonce.clone(),
-            task,
-            droplets: Vec::new(),
-            name: String::new(),
-            position: None,
-            terms,
-            end: Some(end),
-            host: self.host.to_string(),
-        });
+        let start = WorkRecord::new(started_at, self.nonce.clone(), task, &self.host);
+        self.changed_setting.get_or_init(|| WorkRecord { terms, end: Some(end), ..start });
     }
 
-    /// Records a changed setting, and the new clones that were never created or were deleted again.
-    /// Any other failure of a scaling is not final, because a recovery can still finish it.
-    pub async fn record_results(&self) {
-        let mut records = self.failed_additions();
-        records.extend(self.changed_setting.get().cloned());
-        for record in records {
-            if let Some(observation) = self.last_observation().await {
-                self.record_result(&record, &observation).await;
-            }
-        }
-    }
-
-    /// Returns one record for each scale-up whose clones this operation has failed to create, or has deleted.
-    fn failed_additions(&self) -> Vec<WorkRecord> {
-        let now = self.cloud.clock().now();
-        let leftovers = lock(&self.leftovers).clone();
-        let clones = lock(&self.state).clones.clone();
-
-        let mut by_start = BTreeMap::<Timestamp, WorkRecord>::new();
-        for (index, clone) in clones.iter().enumerate() {
-            if !leftovers.contains_key(&index)
-                && let Some(addition) = self.failed_addition_of(clone)
-                && let Some(name) = &clone.name
-            {
-                let new_record = || WorkRecord::of_failed_addition(addition, Vec::new(), name, now);
-                let record = by_start.entry(addition.started_at()).or_insert_with(new_record);
-                record.droplets.extend(clone.droplet);
-            }
-        }
-        by_start.into_values().collect()
-    }
-
-    /// Returns the scale-up of a clone whose addition has failed, or which a recovery has deleted.
-    fn failed_addition_of(&self, clone: &CloneProgress) -> Option<&ScalingRecord> {
-        let outcome = clone.outcome.as_ref()?;
-        if self.operation.kind() == Kind::Up {
-            return if outcome.is_done() { None } else { self.scaling_record.get() };
-        }
-        if clone.phases.iter().any(|state| state.phase == Phase::Delete) {
-            return self.resumed_additions.get()?.get(&clone.droplet?);
-        }
-        None
-    }
-
-    /// Makes this the only record of ended work on the base droplet.
-    async fn record_result(&self, record: &WorkRecord, observation: &Observation) {
+    /// Makes a changed setting the only record of ended work on the base droplet.
+    pub async fn record_setting(&self) {
+        let Some(record) = self.changed_setting.get() else { return };
+        let Some(observation) = self.last_observation().await else { return };
         let Some(base) = observation.base_member() else { return };
         self.try_recording(URGENT_TIMEOUT, async {
             self.add_record(record, base.droplet.id).await?;
-            for tag in self.ended_work_tags(base, observation) {
+            for tag in self.ended_work_tags(base, &observation) {
                 self.cloud.client().untag_droplet(&tag, base.droplet.id).await?;
             }
             Ok(())
@@ -235,7 +164,7 @@ impl Run {
         Ok(())
     }
 
-    async fn try_recording(
+    pub(super) async fn try_recording(
         &self,
         limit: Duration,
         requests: impl Future<Output = Result<(), CloudError>>,

@@ -6,15 +6,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
-use super::records::{describe_scaling, describe_work};
 use super::state::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
-use crate::model::cluster::{
-    Advice, ClusterSpec, DropletId, Member, Observation, Role, ScalingRecord, Stage, ToAdvice,
-    Work, WorkRecord, WorkResult, advise, format_duration,
-};
+use crate::model::cluster::{Advice, DropletId, Nonce, Role, ToAdvice, advise, format_duration};
 use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
+use crate::model::ledger::{Detail, Entry, Length};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::advice::dropscale;
 use crate::util::amount::plural;
@@ -36,8 +33,10 @@ pub struct Event {
     /// How many times in a row the event happened.
     pub count: u32,
     pub(crate) topic: Option<Topic>,
-    /// The time of the scaling record of the new clones that the event is about.
-    pub(crate) scaled_at: Option<Timestamp>,
+    /// The operation that has reported the event of itself.
+    pub(crate) operation: Option<Nonce>,
+    /// The operations that this one continues, or whose effect the event is.
+    pub(crate) part_of: Vec<Nonce>,
 }
 
 /// An event that is about to be recorded.
@@ -46,7 +45,8 @@ pub(super) struct NewEvent {
     pub kind: EventKind,
     pub logged_text: Advice,
     pub topic: Option<Topic>,
-    pub scaled_at: Option<Timestamp>,
+    pub operation: Option<Nonce>,
+    pub part_of: Vec<Nonce>,
 }
 
 impl NewEvent {
@@ -55,31 +55,22 @@ impl NewEvent {
         let Notice { level, droplet, .. } = *problem;
         let topic = match problem.kind {
             NoticeKind::LikelyCause(CauseKind::Waiting) => Some(Topic::Stall),
-            NoticeKind::Unconfirmed => Some(Topic::Addition),
-            NoticeKind::Failure(Work::Recovery) => Some(Topic::FailedRecovery),
             _ => problem.findings.first().and_then(Topic::of),
         };
-        Self {
-            kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
-            logged_text: problem.lasting_text(),
-            topic,
-            scaled_at: None,
-        }
+        let kind = EventKind::Finding { level, droplet, text: problem.text_without_advice() };
+        Self { logged_text: problem.lasting_text(), ..kind.about(topic) }
     }
 
-    /// Ties an event about an addition to the scale-up that has created this clone.
-    pub fn tie_to(&mut self, clone: Option<&Member>) {
-        if self.topic == Some(Topic::Addition)
-            && let Some(added_at) = clone.and_then(Member::added_at)
-        {
-            self.scaled_at = Some(added_at);
-        }
+    /// Makes the event a detail of these operations.
+    pub fn part_of(self, operations: impl IntoIterator<Item = Nonce>) -> Self {
+        Self { part_of: operations.into_iter().collect(), ..self }
     }
 }
 
 impl From<EventKind> for NewEvent {
     fn from(kind: EventKind) -> Self {
-        Self { logged_text: kind.text(), topic: kind.topic(), scaled_at: None, kind }
+        let topic = kind.topic();
+        Self { logged_text: kind.text(), kind, topic, operation: None, part_of: Vec::new() }
     }
 }
 
@@ -148,21 +139,8 @@ pub enum EventKind {
         /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
     },
-    /// Any process has scaled the cluster.
-    Scaled(ScalingRecord),
-    /// Any process works on droplets, or has done so.
-    Worked {
-        record: WorkRecord,
-        is_running: bool,
-        /// The numbers of droplets before and after a failed addition, if it has added some.
-        planned: Option<(usize, usize)>,
-    },
-    /// Any process has started a release. The text says what has become of it.
-    Released {
-        ended_at: Option<Timestamp>,
-        level: Level,
-        text: String,
-    },
+    /// An operation of any process, as the tags record it.
+    Recorded(Arc<Entry>),
     /// The number of serving droplets changed before this program started.
     ServingChanged {
         from: usize,
@@ -199,39 +177,20 @@ pub enum Witness {
     Observer,
 }
 
-/// What an event is about, if an operation or a step of a recorded incident can state the same fact.
+/// What an event is about, if a step of a recorded incident can state the same fact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Topic {
     /// The start or the end of server errors.
     Errors,
     ReleaseStart,
-    /// Any later step of a release, or its effect.
-    ReleaseStep,
     /// A step of a release has failed, which is how a rejection is reported.
     ReleaseFailure,
-    /// New clones are on their way, or have arrived.
-    Addition,
-    /// Clones are leaving, or are gone.
-    Removal,
-    /// A droplet is outside the load balancer, or behind it again.
-    TakeOut,
-    /// A reboot or a command has left a droplet outside, or a recovery has returned it.
-    Return,
-    /// A recovery has failed, and autoscaling backs off.
-    FailedRecovery,
-    /// A droplet is off, or on again.
-    Power,
-    /// Autoscaling is paused.
-    Pause,
-    PauseEnd,
-    /// Temporary limits apply.
-    Limits,
     /// The end of an attempt that has not got the lock, and is repeated.
     Postponement,
     /// All droplets wait for something, such as a database.
     Stall,
-    /// A topic that a later version of dropscale has recorded.
+    /// A topic that another version of dropscale has recorded.
     #[serde(other)]
     Unknown,
 }
@@ -241,40 +200,8 @@ impl Topic {
         match finding.kind {
             FindingKind::ServerErrors { .. } => Some(Self::Errors),
             FindingKind::Releasing { .. } => Some(Self::ReleaseStart),
-            FindingKind::PartlyCreated => Some(Self::Addition),
-            FindingKind::PartlyRemoved | FindingKind::Drained | FindingKind::Finishing { .. } => {
-                Some(Self::Removal)
-            }
-            FindingKind::TakenOut | FindingKind::Detached => Some(Self::TakeOut),
-            FindingKind::LeftOut => Some(Self::Return),
-            FindingKind::Off => Some(Self::Power),
-            FindingKind::Paused { .. } => Some(Self::Pause),
-            FindingKind::TemporaryLimits { .. } => Some(Self::Limits),
             _ => None,
         }
-    }
-
-    /// Returns what a recovery of this droplet continues.
-    pub(super) fn of_recovery(
-        member: &Member,
-        observation: &Observation,
-        spec: &ClusterSpec,
-    ) -> Self {
-        match member.stage() {
-            Stage::InService | Stage::Out(_) | Stage::Off => Self::Return,
-            Stage::Creating | Stage::Joining | Stage::Abandoned
-                if member.scaling_record(spec).is_some() =>
-            {
-                Self::Addition
-            }
-            _ if observation.releasing.is_some() => Self::ReleaseStep,
-            Stage::Creating | Stage::Joining | Stage::Abandoned => Self::Addition,
-            Stage::Leaving | Stage::Finishing => Self::Removal,
-        }
-    }
-
-    pub(crate) fn is_of_scaling(self) -> bool {
-        matches!(self, Self::Addition | Self::Removal)
     }
 }
 
@@ -282,6 +209,11 @@ impl EventKind {
     /// Adds a topic that does not follow from the kind.
     pub(super) fn about(self, topic: Option<Topic>) -> NewEvent {
         NewEvent { topic: topic.or(self.topic()), ..self.into() }
+    }
+
+    /// Marks the event as what this operation reports of itself.
+    pub(super) fn of_operation(self, operation: &Nonce) -> NewEvent {
+        NewEvent { operation: Some(operation.clone()), ..self.into() }
     }
 
     /// Reports what another dropscale has done. No other finding has this level.
@@ -300,19 +232,14 @@ impl EventKind {
     /// Returns how important the event is.
     pub fn level(&self) -> Level {
         match self {
-            Self::Finding { level, .. } | Self::Released { level, .. } => *level,
+            Self::Finding { level, .. } => *level,
+            Self::Recorded(entry) => entry.level(),
             Self::OperationEnded { kind, droplet, outcome } => match outcome {
                 Outcome::Done(_) => success_level(*kind, *droplet),
                 Outcome::Refused(_) => refusal_level(*kind),
                 Outcome::Failed(_) => Level::Error,
             },
             Self::OperationRefused { kind, .. } => refusal_level(*kind),
-            Self::Worked { record, is_running, .. } => match record.end.map(|end| end.result) {
-                Some(WorkResult::Done | WorkResult::Unchecked) => Level::Done,
-                Some(WorkResult::Failed) => Level::Error,
-                None if *is_running => Level::Info,
-                Some(WorkResult::Refused | WorkResult::Interrupted) | None => Level::Warning,
-            },
             Self::Reconnected { .. } | Self::FindingResolved { .. } => Level::Done,
             Self::Autoscaling { .. }
             | Self::Recommendation { .. }
@@ -320,7 +247,6 @@ impl EventKind {
             | Self::OperationPostponed { .. }
             | Self::DropletsAdded { .. }
             | Self::Configured
-            | Self::Scaled(_)
             | Self::ServingChanged { .. } => Level::Info,
             Self::AutoscalingRefused(_)
             | Self::ConfigurationProblem(_)
@@ -336,13 +262,16 @@ impl EventKind {
 
     /// Returns the topic of an operation's end. That of a problem depends on its findings.
     fn topic(&self) -> Option<Topic> {
-        let Self::OperationEnded { kind, outcome, .. } = self else { return None };
-        match outcome {
-            Outcome::Done(_) if *kind == Kind::Deploy => Some(Topic::ReleaseStart),
-            Outcome::Done(_) if *kind == Kind::Pause => Some(Topic::Pause),
-            Outcome::Done(_) if *kind == Kind::Resume => Some(Topic::PauseEnd),
-            Outcome::Failed(_) if kind.is_release_step() => Some(Topic::ReleaseFailure),
-            _ if kind.is_release_step() => Some(Topic::ReleaseStep),
+        match self {
+            Self::OperationEnded { kind: Kind::Deploy, outcome: Outcome::Done(_), .. } => {
+                Some(Topic::ReleaseStart)
+            }
+            Self::OperationEnded { kind, outcome: Outcome::Failed(_), .. }
+                if kind.is_release_step() =>
+            {
+                Some(Topic::ReleaseFailure)
+            }
+            Self::OperationPostponed { .. } => Some(Topic::Postponement),
             _ => None,
         }
     }
@@ -395,7 +324,7 @@ impl EventKind {
             Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => {
                 only_droplet(droplets)
             }
-            Self::Worked { record, .. } => only_droplet(&record.droplets),
+            Self::Recorded(entry) if entry.task().is_some() => only_droplet(&entry.droplets),
             Self::Recommendation { decision, .. } => decision.target(),
             _ => None,
         }
@@ -453,11 +382,9 @@ impl EventKind {
             }
             Self::Configured => "The changed configuration applies now".into(),
             Self::ConfigurationProblem(problem) => problem.clone(),
-            Self::Scaled(record) => describe_scaling(record).into(),
-            Self::Worked { record, is_running, planned } => {
-                describe_work(record, *is_running, *planned).into()
+            Self::Recorded(entry) => {
+                advise!("{} (by {})", entry.describe(Length::Full), entry.author())
             }
-            Self::Released { text, .. } => text.clone().into(),
             Self::ServingChanged { from, to } => advise!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),
             Self::ClockOff(clock) => {
@@ -545,7 +472,7 @@ fn describe(droplets: &[DropletId], names: &str) -> String {
 impl Event {
     /// Creates an event that has happened once.
     pub fn new(id: u64, at: Timestamp, kind: EventKind) -> Self {
-        Self { id, at, topic: kind.topic(), scaled_at: None, kind, count: 1 }
+        Self { id, at, topic: kind.topic(), kind, count: 1, operation: None, part_of: Vec::new() }
     }
 
     /// Returns how important the event is.
@@ -556,6 +483,16 @@ impl Event {
     /// Describes the event in one line.
     pub fn text(&self) -> Advice {
         self.kind.text()
+    }
+}
+
+impl Detail for Event {
+    fn operation(&self) -> Option<&Nonce> {
+        self.operation.as_ref()
+    }
+
+    fn part_of(&self) -> &[Nonce] {
+        &self.part_of
     }
 }
 
@@ -624,7 +561,7 @@ pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into
 }
 
 fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, event: NewEvent) {
-    let NewEvent { kind, topic, scaled_at, .. } = event;
+    let NewEvent { kind, topic, operation, part_of, .. } = event;
     let events = Arc::make_mut(events);
     if let Some(last) = events.last_mut()
         && last.kind == kind
@@ -632,9 +569,11 @@ fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, event: NewEvent) {
         last.count = last.count.saturating_add(1);
         last.at = at;
         last.topic = topic.or(last.topic);
+        last.operation = operation;
+        last.part_of = part_of;
     } else {
         let id = events.last().map_or(0, |last| last.id + 1);
-        events.push(Event { id, at, kind, count: 1, topic, scaled_at });
+        events.push(Event { id, at, kind, count: 1, topic, operation, part_of });
     }
 
     let surplus = events.len().saturating_sub(MAX_EVENTS);

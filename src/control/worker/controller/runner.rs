@@ -11,7 +11,7 @@ use crate::control::scaling::{
     Kind, Nonces, Operation, OperationEnd, Outcome, Reporter, Scaler, Steering,
 };
 use crate::io::cloud::{Cloud, RecentRequests};
-use crate::model::cluster::{Advice, ClusterSpec, Droplet, advise};
+use crate::model::cluster::{Advice, ClusterSpec, Droplet, Nonce, advise};
 use crate::model::policy::Policy;
 
 /// Why a confirmed change does not start.
@@ -58,6 +58,11 @@ impl OperationRunner {
             observer: self.observer.fork(),
             journal: self.journal.clone(),
         }
+    }
+
+    /// Like [`Self::fork`], for one operation whose ID is needed before it starts.
+    pub(crate) fn fork_for(&self, nonce: Nonce) -> Self {
+        Self { nonces: Arc::new(move || nonce.clone()), ..self.fork() }
     }
 
     /// Records a confirmed change that will not start.

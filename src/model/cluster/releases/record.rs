@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::model::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
-use crate::model::cluster::{Release, ReleaseState, Tag, TagValue, Verdict, Version};
+use crate::model::cluster::{Nonce, Release, ReleaseState, Tag, TagValue, Verdict, Version};
 
 /// What a person asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -107,6 +107,11 @@ impl ReleaseRecord {
     /// Returns true if it was written for this release.
     pub(crate) fn belongs_to(&self, release: &Release) -> bool {
         self.number == release.number && [&release.in_use, &release.other].contains(&&self.version)
+    }
+
+    /// Returns the ID that the start and all steps of the release share.
+    pub(crate) fn operation(&self) -> Nonce {
+        Nonce::derived(self.at, self.id)
     }
 
     pub(crate) fn ended_at(&self) -> Option<Timestamp> {

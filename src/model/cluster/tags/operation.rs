@@ -4,7 +4,7 @@
 use std::fmt;
 
 use jiff::Timestamp;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::fields::parse_unix_seconds;
 use super::table::{OWNERSHIP, UNCONFIRMED};
@@ -19,7 +19,7 @@ pub(crate) fn binding_value(tag: &str) -> Option<TagValue<'_>> {
 }
 
 /// The random id of an operation: 16 hexadecimal digits.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Nonce(String);
 
@@ -34,6 +34,11 @@ impl Nonce {
         Self(format!("{number:016x}"))
     }
 
+    /// Returns the ID of something whose record has none. `number` tells those of one second apart.
+    pub(crate) fn derived(at: Timestamp, number: u32) -> Self {
+        Self::new(at.as_second().unsigned_abs() << 16 | u64::from(number & 0xffff))
+    }
+
     /// Returns true if it is the nonce of an operation, and not that of one of its clones.
     pub(crate) fn is_of_operation(&self) -> bool {
         self.0.len() == Self::DIGITS
@@ -44,6 +49,19 @@ impl Nonce {
     #[must_use]
     pub fn for_clone(&self, index: usize) -> Self {
         Self(format!("{}{index:02x}", self.0))
+    }
+
+    /// Appends to the nonce of a clone the ID of the operation that the work on it continues.
+    #[must_use]
+    pub(crate) fn continuing(self, origin: &Self) -> Self {
+        if origin.is_of_operation() { Self(format!("{self}{origin}")) } else { self }
+    }
+
+    /// Returns the ID of the operation that has started the work on a clone with this nonce.
+    pub(crate) fn origin(&self) -> Self {
+        let length = self.0.len();
+        let start = if length > 2 * Self::DIGITS { length - Self::DIGITS } else { 0 };
+        Self(self.0.chars().skip(start).take(Self::DIGITS).collect())
     }
 
     /// The nonce of the lock that an operation takes once its first lock has been open. It is the same

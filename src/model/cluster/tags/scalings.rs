@@ -14,12 +14,12 @@ use serde::{Serialize, Serializer};
 use super::fields::{host_label, name_droplets, name_label, parse_name, parse_unix_seconds};
 use super::motive::{Motive, describe_word};
 use super::table::SCALING_RECORD;
-use crate::model::cluster::{Busy, Metric, Tag, TagValue, Verb, elapsed};
+use crate::model::cluster::{Busy, Droplet, Metric, Nonce, Tag, TagValue, Verb, elapsed};
 use crate::util::amount::plural;
 
 /// How long a record of scaling or other work is kept.
-const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
-const MAX_ENTRIES: usize = 100;
+pub(super) const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
+pub(super) const MAX_ENTRIES: usize = 100;
 
 /// Separates the machine, the droplets and the part in the last field.
 const SEPARATOR: &str = "__";
@@ -206,6 +206,16 @@ impl ScalingRecord {
         }
     }
 
+    /// Returns the ID that stands for the operation until a work record names its own.
+    pub(crate) fn id(&self) -> Nonce {
+        Self::id_at(self.started_at(), self.is_addition())
+    }
+
+    pub(super) fn id_at(started_at: Timestamp, is_addition: bool) -> Nonce {
+        // The number of a release is far lower.
+        Nonce::derived(started_at, if is_addition { 0xffff } else { 0xfffe })
+    }
+
     /// Returns one record for each operation, by adding each extension to the record that it extends.
     pub(crate) fn join_extensions(records: &[Self]) -> Vec<Self> {
         let mut joined = Vec::<Self>::new();
@@ -226,18 +236,16 @@ impl ScalingRecord {
         joined
     }
 
-    /// Returns true if the record names this droplet, or has only had room for the first of many.
-    pub(crate) fn may_name(&self, name: &str) -> bool {
-        let is_shortened = (1..self.to.abs_diff(self.from)).contains(&self.droplets.len());
-        is_shortened || self.droplets.iter().any(|own| name_label(own) == name_label(name))
-    }
-
     /// Names the droplets that are added or removed, or counts them if the record has no name.
     pub(crate) fn names(&self) -> String {
         let count = self.to.abs_diff(self.from);
         match &self.droplets[..] {
             [] => plural(count, "droplet"),
-            all if all.len() == count && count <= MAX_NAMES => all.join(", "),
+            all if all.len() == count && count <= MAX_NAMES => {
+                let mut names = all.to_vec();
+                names.sort();
+                names.join(", ")
+            }
             [first, ..] => name_droplets(first, count),
         }
     }
@@ -312,14 +320,20 @@ impl ScalingRecord {
 
     /// Returns the entries that are no longer needed. `entries` must be sorted, oldest first.
     pub(crate) fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
-        &entries[..count_expired(entries, |entry| entry.at, now)]
+        let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
+        &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]
     }
 }
 
-/// Returns how many records are too old or too many. They must be sorted, oldest first.
-pub(super) fn count_expired<T>(records: &[T], time: fn(&T) -> Timestamp, now: Timestamp) -> usize {
-    let old = records.partition_point(|record| elapsed(time(record), now) > KEPT_FOR);
-    old.max(records.len().saturating_sub(MAX_ENTRIES))
+impl Droplet {
+    /// Returns the record of the scale-up that has created this clone.
+    pub(crate) fn addition(&self) -> Option<ScalingRecord> {
+        let mut tags = self.tags.iter().filter(|tag| tag.starts_with(SCALING_RECORD));
+        tags.find_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::ScalingRecord(record) => Some(record),
+            _ => None,
+        })
+    }
 }
 
 impl fmt::Display for ScalingRecord {

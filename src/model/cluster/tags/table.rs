@@ -621,10 +621,9 @@ const RECORDS: &[TagKind] = &[
         fields: "<time>-<ms>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
         read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
         carrier: Carrier::Base,
-        meaning: "A work record, from which every machine shows a reboot, `run --rolling`, \
-                  `detach`, `attach`, `power-on`, a pause, limits or a failed addition. Only the \
-                  newest is on a droplet",
-        end: "after a week, or 100 newer ones",
+        meaning: "A work record, with the ID, the droplets and the result of an operation. That of \
+                  an addition or a removal is on no droplet, and of the others, only the newest is",
+        end: "after a week, or 100 newer ones. Additions and removals are counted apart, up to 150",
         removers: &[Remover::Person, Remover::Undo],
         signs: &[],
     },

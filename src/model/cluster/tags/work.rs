@@ -1,11 +1,12 @@
-//! Work records: which machine does what to existing droplets or to autoscaling, and how that has
-//! ended. Additions, removals and releases have records of their own, and an addition only gets a work
-//! record if it fails.
+//! Work records: which operation does what to which droplets, or to autoscaling, and how that has ended.
 //!
-//! An operation writes its record on the base droplet when it starts, and replaces it with one that
-//! has the result. Only the newest record stays on that droplet. No decision about the droplets
-//! depends on a record, so an operation goes on if it cannot write one. Earlier versions ignore the
-//! tag.
+//! Work on existing droplets writes its record on the base droplet when it starts, and replaces it with
+//! one that has the result. Only the newest record stays on that droplet. Decisions use these records to
+//! excuse the samples and health checks of a droplet that is worked on. Nothing worse than a missing
+//! excuse follows from a missing record, so an operation goes on if it cannot write one.
+//!
+//! The records of additions and removals are on no droplet, and only the ledger reads them. Whoever
+//! finishes the work on a clone writes one, with the ID of the operation that has started that work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +16,25 @@ use serde::Serialize;
 use super::fields::{
     MAX_TAG_LENGTH, host_label, name_droplets, name_label, parse_name, parse_unix_seconds,
 };
-use super::scalings::count_expired;
+use super::scalings::{KEPT_FOR, MAX_ENTRIES};
 use super::table::WORK_RECORD;
-use crate::model::cluster::{DropletId, Nonce, Observation, ScalingRecord, Tag, TagValue, Verb};
+use crate::model::cluster::{
+    Droplet, DropletId, Member, Nonce, Observation, ScalingRecord, Tag, TagValue, Verb, elapsed,
+};
 
 /// The most characters of a droplet's ID, with its separator.
 const MAX_ID: usize = 21;
 
+/// How many additions and removals keep their records. Releases and scale-ups that have created nothing
+/// have no scaling record, but must not push out the result of one that is still kept.
+const MAX_SCALINGS: usize = MAX_ENTRIES + 50;
+
+/// The code with which version 0.14.0 has recorded a failed addition. It takes any such record for one.
+const FAILED_ADDITION: &str = "add";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct WorkRecord {
-    /// When the operation started, by the server's clock.
+    /// When the operation started, by the server's clock. Of a scaling, that is the time of its record.
     pub at: Timestamp,
     /// The rest of that time, which orders the operations of one second.
     #[serde(skip)]
@@ -44,9 +54,11 @@ pub struct WorkRecord {
 }
 
 /// What an operation does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
+    Add,
+    Remove,
     Detach,
     Attach,
     PowerOn,
@@ -57,8 +69,6 @@ pub enum Task {
     Command,
     /// A recovery puts back what a reboot or a command has left outside.
     Recover,
-    /// An addition has failed: its clones were never created, or were deleted again.
-    Add,
     Pause,
     Resume,
     SetLimits,
@@ -93,7 +103,7 @@ pub struct WorkEnd {
     pub result: WorkResult,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkResult {
     Done,
@@ -107,7 +117,9 @@ pub enum WorkResult {
 }
 
 impl Task {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
+        Self::Add,
+        Self::Remove,
         Self::Detach,
         Self::Attach,
         Self::PowerOn,
@@ -115,7 +127,6 @@ impl Task {
         Self::PowerCycle,
         Self::Command,
         Self::Recover,
-        Self::Add,
         Self::Pause,
         Self::Resume,
         Self::SetLimits,
@@ -125,6 +136,8 @@ impl Task {
 
     fn code(self) -> &'static str {
         match self {
+            Self::Add => "up",
+            Self::Remove => "down",
             Self::Detach => "detach",
             Self::Attach => "attach",
             Self::PowerOn => "power-on",
@@ -132,7 +145,6 @@ impl Task {
             Self::PowerCycle => "power-cycle",
             Self::Command => "run",
             Self::Recover => "recover",
-            Self::Add => "add",
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::SetLimits => "set-limits",
@@ -141,15 +153,27 @@ impl Task {
         }
     }
 
+    fn from_code(code: &str) -> Option<Self> {
+        if code == FAILED_ADDITION {
+            return Some(Self::Add);
+        }
+        Self::ALL.into_iter().find(|task| task.code() == code)
+    }
+
+    pub(crate) fn is_scaling(self) -> bool {
+        matches!(self, Self::Add | Self::Remove)
+    }
+
     pub(crate) fn verb(self) -> Verb {
         match self {
+            Self::Add => Verb::ADD,
+            Self::Remove => Verb::REMOVE,
             Self::Detach => Verb::TAKE_OUT,
             Self::Attach | Self::Recover => Verb::PUT_BACK,
             Self::PowerOn => Verb::POWER_ON,
             Self::Reboot => Verb::REBOOT,
             Self::PowerCycle => Verb::POWER_CYCLE,
             Self::Command => Verb::RUN_COMMAND,
-            Self::Add => Verb::ADD,
             Self::Pause => Verb::PAUSE,
             Self::Resume => Verb::RESUME,
             Self::SetLimits => Verb::SET,
@@ -233,27 +257,49 @@ impl SeriesPosition {
 }
 
 impl WorkRecord {
-    /// Returns the record of a scale-up that has failed to add these clones. `name` is the first clone's.
-    /// The ID is derived from the scale-up, so that records from later recoveries merge with this one.
-    pub(crate) fn of_failed_addition(
-        addition: &ScalingRecord,
-        droplets: Vec<DropletId>,
-        name: &str,
-        now: Timestamp,
-    ) -> Self {
-        let at = addition.started_at();
+    /// Returns a record without droplets and without an end.
+    pub(crate) fn new(at: Timestamp, nonce: Nonce, task: Task, host: &str) -> Self {
         Self {
             at,
-            millisecond: 0,
-            nonce: Nonce::new(at.as_second().unsigned_abs()),
-            task: Task::Add,
-            droplets,
-            name: name.to_owned(),
+            millisecond: at.subsec_millisecond(),
+            nonce,
+            task,
+            droplets: Vec::new(),
+            name: String::new(),
             position: None,
             terms: None,
-            end: Some(WorkEnd { at: now, result: WorkResult::Failed }),
-            host: addition.host.clone(),
+            end: None,
+            host: host.to_owned(),
         }
+    }
+
+    /// Like [`Self::new`], for the operation that has written a scaling record.
+    pub(crate) fn of_scaling(scaling: &ScalingRecord, nonce: Nonce) -> Self {
+        let task = if scaling.is_addition() { Task::Add } else { Task::Remove };
+        // Other machines only know the whole second, and their records have to match.
+        Self { millisecond: 0, ..Self::new(scaling.started_at(), nonce, task, &scaling.host) }
+    }
+
+    /// Returns the addition or removal that the tags of a clone name.
+    pub(crate) fn in_progress(clone: &Droplet) -> Option<Self> {
+        let removal = clone.finishing().or_else(|| clone.draining());
+        let addition = clone.pending();
+        let tag = removal.as_ref().or(addition.as_ref())?;
+        let origin = tag.nonce.origin();
+
+        // An addition that deletes its own clone again is still an addition.
+        let is_addition = addition.as_ref().is_some_and(|it| it.nonce.origin() == origin);
+        let start = match clone.addition() {
+            Some(scaling) if is_addition => Self::of_scaling(&scaling, origin),
+            None if is_addition => Self::new(tag.at, origin, Task::Add, ""),
+            _ => Self::new(tag.at, origin, Task::Remove, ""),
+        };
+        Some(Self { droplets: vec![clone.id], name: clone.name.clone(), ..start })
+    }
+
+    /// Returns the ID of the scaling record that has the time of this record, whether or not it exists.
+    pub(crate) fn scaling_id(&self) -> Option<Nonce> {
+        self.task.is_scaling().then(|| ScalingRecord::id_at(self.at, self.task == Task::Add))
     }
 
     /// Returns true if the work has succeeded, perhaps without a new result of the health check. After a
@@ -264,16 +310,6 @@ impl WorkRecord {
             Some(WorkResult::Done) => self.task == Task::Recover,
             _ => false,
         }
-    }
-
-    pub(crate) fn is_failure_of(&self, scaling: &ScalingRecord) -> bool {
-        self.task == Task::Add && self.at == scaling.at
-    }
-
-    /// Returns the counts of the failed scale-up, unless this record covers all of its clones.
-    pub(crate) fn partial_plan(&self, addition: &ScalingRecord) -> Option<(usize, usize)> {
-        let ScalingRecord { from, to, .. } = *addition;
-        (to.saturating_sub(from) > self.droplets.len().max(1)).then_some((from, to))
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -292,7 +328,7 @@ impl WorkRecord {
             at: parse_unix_seconds(at)?,
             millisecond: millisecond.parse().ok()?,
             nonce: Nonce::parse(nonce)?,
-            task: Task::ALL.into_iter().find(|known| known.code() == task)?,
+            task: Task::from_code(task)?,
             droplets: droplets.collect::<Option<_>>()?,
             name: parse_name(name),
             position: if position.is_empty() {
@@ -318,16 +354,21 @@ impl WorkRecord {
         }
     }
 
-    /// Returns one record for each operation that these tags name, the newest last.
+    /// Returns the joined records that these tags name, the newest last.
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
         Self::merge(tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)))
     }
 
     /// Joins the records of each operation, and sorts the result with the newest last.
     pub(crate) fn merge(records: impl IntoIterator<Item = Self>) -> Vec<Self> {
-        let mut by_operation: BTreeMap<(Timestamp, i32, Nonce), Self> = BTreeMap::new();
+        let mut by_operation = BTreeMap::new();
         for record in records {
-            let key = (record.at, record.millisecond, record.nonce.clone());
+            // Each clone of a scaling has a result of its own.
+            let mut part = None;
+            if record.task.is_scaling() {
+                part = Some((record.task, record.end.map(|end| (end.at, end.result))));
+            }
+            let key = (record.at, record.millisecond, record.nonce.clone(), part);
             let known = by_operation.entry(key).or_insert_with(|| record.clone());
             known.end = known.end.or(record.end);
             known.droplets.extend(record.droplets);
@@ -369,15 +410,27 @@ impl WorkRecord {
         name_droplets(&self.name, self.droplets.len())
     }
 
-    /// Returns the records that are still kept. `records` must be sorted, oldest first.
-    pub(crate) fn kept(records: &[Self], now: Timestamp) -> &[Self] {
-        &records[count_expired(records, |record| record.at, now)..]
+    /// Returns the records that are still kept. `records` must be sorted, oldest first. Scalings are
+    /// counted apart, so that a busy day does not push out the records of people's work.
+    pub(crate) fn kept(mut records: Vec<Self>, now: Timestamp) -> Vec<Self> {
+        let mut scalings = BTreeSet::new();
+        let mut others = BTreeSet::new();
+        for record in records.iter().rev().take_while(|it| elapsed(it.at, now) <= KEPT_FOR) {
+            if record.task.is_scaling() && scalings.len() < MAX_SCALINGS {
+                scalings.insert(record.nonce.clone());
+            } else if !record.task.is_scaling() && others.len() < MAX_ENTRIES {
+                others.insert(record.nonce.clone());
+            }
+        }
+        records.retain(|record| scalings.contains(&record.nonce) || others.contains(&record.nonce));
+        records
     }
 
     /// Returns the tags whose records have expired.
     pub(crate) fn expired_tags(prefix: &str, tags: &[&str], now: Timestamp) -> Vec<String> {
         let records = Self::parse_all(prefix, tags.iter().copied());
-        let kept: BTreeSet<&Nonce> = Self::kept(&records, now).iter().map(|it| &it.nonce).collect();
+        let kept: BTreeSet<Nonce> =
+            Self::kept(records, now).into_iter().map(|it| it.nonce).collect();
 
         let is_expired =
             |tag: &str| Self::parse(prefix, tag).is_some_and(|it| !kept.contains(&it.nonce));
@@ -388,11 +441,22 @@ impl WorkRecord {
 impl Observation {
     /// Returns true if the operation of a record has not ended, and still shows signs of life.
     pub fn is_running(&self, record: &WorkRecord) -> bool {
-        if record.end.is_some() {
-            return false;
+        record.end.is_none() && self.running_operations().any(|nonce| nonce == record.nonce)
+    }
+
+    /// Returns the operations that have a lock or a reservation.
+    pub(crate) fn running_operations(&self) -> impl Iterator<Item = Nonce> {
+        let reserved = self.live_reservations().map(|(_, reservation)| reservation.nonce);
+        self.live_locks().map(|lock| lock.nonce.clone()).chain(reserved)
+    }
+
+    /// Returns the operation whose work on a droplet a recovery would continue.
+    pub(crate) fn unfinished_operation(&self, member: &Member) -> Option<Nonce> {
+        if let Some(record) = WorkRecord::in_progress(&member.droplet) {
+            return Some(record.nonce);
         }
-        self.live_locks().any(|lock| lock.nonce == record.nonce)
-            || self.live_reservations().any(|(_, reservation)| reservation.nonce == record.nonce)
+        let record = self.last_work_on(member)?;
+        member.is_rolling().then(|| record.nonce.clone())
     }
 }
 
@@ -429,7 +493,7 @@ mod tests {
             at: at(0),
             millisecond: rng.i32(0..1000),
             nonce: Nonce::new(rng.u64(..)),
-            task: rng.choice(Task::ALL).unwrap(),
+            task: rng.choice(Task::ALL.into_iter().skip(2)).unwrap(),
             droplets: (first_id..first_id + rng.u64(0..40)).map(DropletId).collect(),
             name: "web-1.example.com".repeat(3)[..rng.usize(1..=MAX_NAME)].to_owned(),
             position: rng.bool().then_some(position),

@@ -2,12 +2,10 @@
 //! It opens on the last incident. The selected event and the cursor move together.
 
 mod headline;
-mod join;
 mod recorded;
 mod rows;
 
-use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -20,13 +18,12 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use serde_json::json;
 
 use self::headline::headline;
-use self::join::join_operations;
-use self::recorded::{all_events, is_count_change, last_events};
+use self::recorded::{all_events, all_rows, last_rows};
 use self::rows::{EventRow, Place, fold};
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::restore_advice;
 use crate::control::recording::{Incident, Playback};
-use crate::control::worker::{ClusterState, Event};
+use crate::control::worker::Event;
 use crate::model::cluster::{Advice, DropletId};
 use crate::model::findings::Level;
 use crate::tui::export::Records;
@@ -61,14 +58,7 @@ struct CachedRows {
 
 impl CachedRows {
     fn new(context: &Context) -> Self {
-        let mut events = all_events(context);
-        if context.is_loading_past() {
-            // Hide changes of the count, because the recording is about to replace them with the
-            // operations that caused them.
-            events.retain(|event| !is_count_change(event));
-        }
-
-        let mut rows = join_operations(events);
+        let mut rows = all_rows(context);
         if context.filter.trim().is_empty() {
             rows = fold(rows, incidents(context));
         } else {
@@ -115,19 +105,13 @@ const NO_EVENTS: &str = "Nothing has happened since the start";
 /// Other pages show a few events, and look through this many recorded ones for each frame.
 const RECENT_EVENTS: usize = 100;
 
-/// Returns true if an event is only a detail of an operation's row.
-pub fn is_detail(event: &Event, cluster: &ClusterState) -> bool {
-    let rows = join_operations(cluster.all_events().map(Cow::into_owned));
-    rows.iter().any(|row| row.details.contains(event))
-}
-
 /// Returns the last events of some kind in one line each, the newest first.
 pub fn last_event_lines(
     context: &Context,
     (width, count): (u16, u16),
     is_shown: impl Fn(&Event) -> bool,
 ) -> Vec<Line<'static>> {
-    let rows = join_operations(last_events(context, RECENT_EVENTS));
+    let rows = last_rows(context, RECENT_EVENTS, |_| true);
     rows.iter()
         .filter(|row| is_shown(&row.event))
         .take(count.into())
@@ -150,20 +134,25 @@ pub fn draw_last_events(
     };
 
     let inner = block.inner(area);
-    let events = last_events(context, RECENT_EVENTS);
-    let is_empty = events.is_empty();
-    let all_rows = join_operations(events.into_iter().filter(is_shown));
-    let rows = collapse_incidents(all_rows, inner.height.into(), context);
+    let is_empty = Cell::new(true);
+    let all = last_rows(context, RECENT_EVENTS, |event| {
+        is_empty.set(false);
+        is_shown(event)
+    });
+    let rows = collapse_incidents(all, inner.height.into(), context);
 
     let mut lines = Vec::new();
     for row in rows.iter().take(inner.height.into()) {
         // In a panel too low for a border, each event is cut to one row, so that several fit.
         let may_wrap = has_border && row.end().is_none();
-        let uncut = u16::MAX;
-        let max_width = if may_wrap { uncut } else { inner.width };
-        lines.extend(wrap(&row.line(context, max_width), inner.width));
+        let uncut = row.line_without_author(context, u16::MAX);
+        if may_wrap && uncut.width() > inner.width.into() {
+            lines.extend(wrap(&uncut, inner.width));
+        } else {
+            lines.push(row.line(context, inner.width));
+        }
     }
-    if is_empty && lines.is_empty() {
+    if is_empty.get() && lines.is_empty() {
         lines.push(Line::styled(NO_EVENTS, context.theme().label));
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
@@ -542,12 +531,8 @@ impl View for EventsPage {
     }
 
     fn report(&self, context: &Context) -> Option<String> {
-        Some(markdown(
-            context,
-            self.timeline.period(context),
-            self.incident(context),
-            &all_events(context),
-        ))
+        let rows: Vec<Event> = all_rows(context).iter().map(|row| row.summary(context)).collect();
+        Some(markdown(context, self.timeline.period(context), self.incident(context), &rows))
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {

@@ -1,66 +1,98 @@
-//! What the recording adds to the page of events.
+//! Collects the events and the rows of a cluster: from the ledger, this process and the recording.
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::rows::EventRow;
 use crate::control::recording::restore_advice;
 use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent, time};
-use crate::control::worker::{Event, EventKind};
+use crate::control::worker::{Event, EventKind, Topic};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
+use crate::model::ledger::{Entry, Group, Ledger};
 use crate::tui::view::Context;
-
-/// A change in the number of droplets belongs to an operation that has started this long before.
-const SAME_CHANGE_S: i64 = 600;
 
 /// The highest bits keep these ids apart from each other, and from those of the control loop's
 /// events.
+const ENTRY: u64 = 0b011 << 61;
 const RECORDED: u64 = 0b100 << 61;
 const FINAL_LOGS: u64 = 0b101 << 61;
 const HEADING: u64 = 0b110 << 61;
 const STEP: u64 = 0b111 << 61;
 
-/// Returns the events of this process and the recorded ones, the newest first.
-pub fn all_events(context: &Context) -> Vec<Event> {
-    last_events(context, usize::MAX)
+/// Returns one row for each operation and for each other event, the newest first. It reads at most
+/// `max_recorded` events of the recording, and leaves out the events that are not `is_shown`.
+pub fn last_rows(
+    context: &Context,
+    max_recorded: usize,
+    is_shown: impl Fn(&Event) -> bool,
+) -> Vec<EventRow> {
+    let ledger = context.cluster.ledger();
+    let mut events = collect_events(context, &ledger, max_recorded);
+    events.retain(is_shown);
+
+    let mut entry_events = assign_ids(ENTRY, ledger.entries().iter().map(entry_event));
+    let mut rows = Vec::new();
+    for Group { entry, details } in ledger.fold(&events) {
+        if entry.is_some() {
+            rows.extend(entry_events.pop().map(|event| EventRow::with_details(event, details)));
+        } else {
+            rows.extend(rows_without_record(details));
+        }
+    }
+    rows.sort_by_key(|row| row.at().as_second());
+    rows.reverse();
+    rows
 }
 
-/// Like [`all_events`], with at most this many recorded ones.
-pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
-    let mut events: Vec<Event> = context.cluster.all_events().map(Cow::into_owned).collect();
-    events.retain(|event| !event.kind.is_outlook());
-    let Some(replay) = context.recorded.map(|past| &past.replay) else { return events };
+pub fn all_rows(context: &Context) -> Vec<EventRow> {
+    last_rows(context, usize::MAX, |_| true)
+}
 
-    let operations = replay.events.iter().filter(|event| event.operation.is_some());
-    let starts: Vec<i64> = operations.map(|event| event.at).collect();
-    events.retain(|event| !repeats_operation(event, &starts));
-
-    let newest = replay.events[replay.events.len().saturating_sub(count)..].iter();
-    events.extend(assign_ids(RECORDED, newest.map(RecordedEvent::restore)));
-    let final_logs = replay
-        .final_logs
-        .iter()
-        .map(|logs| Event::new(0, time(logs.at), describe_final_logs(logs)));
-    events.extend(assign_ids(FINAL_LOGS, final_logs));
-
+/// Returns the operations and all of their details as single events, the newest first.
+pub fn all_events(context: &Context) -> Vec<Event> {
+    let ledger = context.cluster.ledger();
+    let mut events = collect_events(context, &ledger, usize::MAX);
+    events.extend(ledger.entries().iter().map(entry_event));
+    events.reverse();
     events.sort_by_key(|event| Reverse(event.at.as_second()));
     events
 }
 
-pub fn is_count_change(event: &Event) -> bool {
-    matches!(event.kind, EventKind::ServingChanged { .. })
+fn entry_event(entry: &Arc<Entry>) -> Event {
+    Event::new(0, entry.started_at, EventKind::Recorded(Arc::clone(entry)))
 }
 
-/// Returns true for a change of the droplet count that a recorded operation already explains.
-fn repeats_operation(event: &Event, starts: &[i64]) -> bool {
-    if !is_count_change(event) {
-        return false;
+/// Returns the events of this process and the recorded ones, the oldest first.
+fn collect_events(context: &Context, ledger: &Ledger, max_recorded: usize) -> Vec<Event> {
+    let mut events = context.cluster.earlier_changes(ledger);
+    events.extend(context.cluster.events.iter().filter(|it| !it.kind.is_outlook()).cloned());
+
+    if let Some(past) = context.recorded {
+        let recorded = &past.replay.events;
+        let newest = recorded[recorded.len().saturating_sub(max_recorded)..].iter();
+        events.extend(assign_ids(RECORDED, newest.map(RecordedEvent::restore)).into_iter().rev());
+        let final_logs = past.replay.final_logs.iter().map(|logs| final_logs_event(logs, ledger));
+        events.extend(assign_ids(FINAL_LOGS, final_logs).into_iter().rev());
     }
-    let at = event.at.as_second();
-    let earlier = &starts[..starts.partition_point(|start| *start <= at)];
-    earlier.last().is_some_and(|start| at - start <= SAME_CHANGE_S)
+    events.sort_by_key(|event| event.at.as_second());
+    events
+}
+
+/// An operation without a record has the row of its start. A postponed attempt has changed nothing, and
+/// gets none.
+fn rows_without_record(mut events: Vec<Event>) -> Vec<EventRow> {
+    if events.iter().any(|event| event.topic == Some(Topic::Postponement)) {
+        return Vec::new();
+    }
+    if events.first().is_some_and(|first| matches!(first.kind, EventKind::OperationStarted { .. }))
+    {
+        let start = events.remove(0);
+        return vec![EventRow::with_details(start, events)];
+    }
+    events.into_iter().map(EventRow::new).collect()
 }
 
 /// Returns true if the event says that the final logs of a droplet were kept.
@@ -103,11 +135,11 @@ fn id(source: u64, at: Timestamp, place: u64) -> u64 {
     source | (at.as_millisecond().unsigned_abs() + place)
 }
 
-fn describe_final_logs(logs: &FinalLogs) -> EventKind {
+fn final_logs_event(logs: &FinalLogs, ledger: &Ledger) -> Event {
     let level = if logs.log.is_empty() { Level::Warning } else { Level::Info };
-    EventKind::Finding {
-        level,
-        droplet: Some(DropletId(logs.droplet)),
-        text: restore_advice(&logs.summary()),
-    }
+    let droplet = DropletId(logs.droplet);
+    let text = restore_advice(&logs.summary());
+    let kind = EventKind::Finding { level, droplet: Some(droplet), text };
+    let part_of = Vec::from_iter(ledger.remover(droplet).map(|removal| removal.id.clone()));
+    Event { part_of, ..Event::new(0, time(logs.at), kind) }
 }

@@ -10,13 +10,22 @@ use unicode_width::UnicodeWidthStr;
 use super::recorded::{heading, is_of_final_logs, steps};
 use crate::control::recording::Incident;
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{Event, EventKind, Topic};
-use crate::model::cluster::{Advice, DropletId, ScalingRecord, advise};
+use crate::control::worker::{Event, EventKind};
+use crate::model::cluster::{Advice, DropletId, Task, ToAdvice, advise};
 use crate::model::findings::Level;
+use crate::model::ledger::{Entry, Length};
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
 use crate::tui::widgets::{shorten, wrap};
+
+/// The width of the authors' column, which fits `autoscaling on` with a short name of a machine.
+const AUTHOR_WIDTH: usize = 24;
+
+/// On a wide screen, the authors' column starts here, so that it stays near the text.
+const MAX_AUTHOR_COLUMN: usize = 100;
+
+const GAP: &str = "  ";
 
 #[derive(Debug, Clone)]
 pub struct EventRow {
@@ -55,7 +64,11 @@ fn outcome(event: &Event) -> Option<&Outcome> {
 
 impl EventRow {
     pub fn new(event: Event) -> Self {
-        Self { event, details: Vec::new(), place: Place::Alone }
+        Self::with_details(event, Vec::new())
+    }
+
+    pub fn with_details(event: Event, details: Vec<Event>) -> Self {
+        Self { event, details, place: Place::Alone }
     }
 
     pub fn incident(&self) -> Option<usize> {
@@ -70,29 +83,17 @@ impl EventRow {
     }
 
     pub fn droplet(&self) -> Option<DropletId> {
-        self.event.kind.droplet().or_else(|| self.end()?.kind.droplet())
+        let final_logs = self.details.iter().find(|event| is_of_final_logs(event));
+        self.event.kind.droplet().or_else(|| final_logs.or(self.end())?.kind.droplet())
     }
 
-    /// Returns the time that the row's words are about.
+    /// Returns the time of the event, which is the start of an operation.
     pub fn at(&self) -> Timestamp {
-        match self.end() {
-            Some(end) if !self.is_record() && !self.tells_start() => end.at,
-            _ => self.event.at,
-        }
+        self.event.at
     }
 
-    pub fn is_record(&self) -> bool {
-        matches!(
-            self.event.kind,
-            EventKind::Scaled(_) | EventKind::Worked { .. } | EventKind::Released { .. }
-        )
-    }
-
-    /// Returns true for an operation that continues another one.
-    pub fn is_recovery(&self) -> bool {
-        let EventKind::OperationStarted { kind, .. } = self.event.kind else { return false };
-        // The recording calls the removal of idle queue workers a scale-down.
-        kind.is_recovery() || self.event.topic == Some(Topic::Removal)
+    pub fn entry(&self) -> Option<&Entry> {
+        if let EventKind::Recorded(entry) = &self.event.kind { Some(entry) } else { None }
     }
 
     /// Returns the end that the operation has reported itself. Those of recoveries follow it.
@@ -100,92 +101,55 @@ impl EventRow {
         self.details.iter().find(|event| outcome(event).is_some())
     }
 
-    pub fn outcome(&self) -> Option<&Outcome> {
-        outcome(self.end()?)
+    /// Like [`Self::end`], but a recovery that has had something to do knows more.
+    fn last_end(&self) -> Option<&Event> {
+        let is_result = |event: &&Event| outcome(event).is_some() && event.level() != Level::Info;
+        self.details.iter().rfind(is_result).or(self.end())
     }
 
-    /// Returns true for a scaling without a record that has succeeded. Its row is about its start.
-    fn tells_start(&self) -> bool {
-        let EventKind::OperationStarted { kind, .. } = self.event.kind else { return false };
-        matches!(kind.whole(), Kind::Up | Kind::Down)
-            && self.outcome().is_some_and(Outcome::is_done)
+    /// Returns the detail that says what is wrong with a recorded operation. The record of a release says
+    /// that itself.
+    fn problem(&self, entry: &Entry) -> Option<&Event> {
+        entry.task()?;
+        if entry.end().is_some() && entry.level() >= Level::Warning {
+            // A recovery that gives a clone up succeeds, and its result says why it did so.
+            let is_scaling = entry.task().is_some_and(Task::is_scaling);
+            return self.last_end().filter(|end| is_scaling || end.level() >= Level::Warning);
+        }
+
+        let is_news = |event: &&Event| event.level() != Level::Info && !is_of_final_logs(event);
+        let last = self.details.iter().rfind(is_news)?;
+        // What an operation reports after its record, such as a limit that has cut it short, still counts.
+        let is_over = entry.end().is_some_and(|end| last.at < end.at || last.operation.is_none());
+        (last.level() >= Level::Warning && !is_over).then_some(last)
     }
 
-    /// Returns the detail that says what is wrong with the operation, unless that has been resolved.
-    fn problem(&self) -> Option<&Event> {
-        // The clone that a warning was about may also have been confirmed or deleted since.
-        let is_news_of_clone = |event: &Event| {
-            let has_warned = |other: &Event| {
-                matches!(other.kind, EventKind::Finding { level: Level::Warning, .. })
-                    && other.kind.droplet() == event.kind.droplet()
-            };
-            matches!(event.kind, EventKind::Finding { .. })
-                && event.topic == Some(Topic::Addition)
-                && self.details.iter().any(has_warned)
+    fn wording(&self, context: &Context, length: Length) -> Wording<'_> {
+        let Some(entry) = self.entry() else { return self.wording_without_record(context) };
+        let Some(problem) = self.problem(entry) else {
+            return Wording::new(&self.event, entry.describe(length).into());
         };
-        let results = self
-            .details
-            .iter()
-            .filter(|event| event.level() != Level::Info || is_news_of_clone(event));
-        let last = results.max_by_key(|event| event.at)?;
-        let is_addition = matches!(&self.event.kind, EventKind::Scaled(it) if it.is_addition());
-        let is_undone = is_addition && last.topic == Some(Topic::Removal);
-        (last.level() >= Level::Warning || is_undone).then_some(last)
+        let why = outcome(problem).map_or_else(|| problem.text(), Outcome::text);
+        let marked_by = if entry.level() >= Level::Warning { &self.event } else { problem };
+        Wording::new(marked_by, advise!("{}: {}", entry.describe(Length::WithoutReason), why))
     }
 
-    /// Returns true if the record itself has the reason of a failure.
-    fn is_failed_release(&self) -> bool {
-        matches!(self.event.kind, EventKind::Released { level: Level::Error, .. })
-    }
-
-    /// Returns what the operation is known to have done to its droplets.
-    fn last_result(&self, context: &Context) -> String {
-        for event in self.details.iter().rev() {
-            let EventKind::OperationEnded { kind, droplet, outcome } = &event.kind else {
-                continue;
-            };
-            // One recovery can finish the clones of several scale-ups, also those that had to wait.
-            if *kind == Kind::Preempted || (*kind == Kind::Recover && droplet.is_none()) {
-                break;
-            }
-            if outcome.is_done() {
-                return context.complete(outcome.text());
-            }
+    /// Returns the whole row as one event, for a report.
+    pub fn summary(&self, context: &Context) -> Event {
+        let Wording { marked_by, mut text, extra } = self.wording(context, Length::Full);
+        if let Some(entry) = self.entry() {
+            text = advise!("{} (by {})", text, entry.author());
+        } else if !extra.is_empty() {
+            text = advise!("{} ({})", text, extra);
         }
-
-        // A deletion can be seen after the next scale-down has started, so only arrivals are certain.
-        let arrivals =
-            self.details.iter().filter(|it| matches!(it.kind, EventKind::DropletsAdded { .. }));
-        arrivals.map(|event| event.text().plain()).collect::<Vec<_>>().join(", ")
-    }
-
-    fn wording(&self, context: &Context) -> Wording<'_> {
-        if !self.is_record() {
-            return self.wording_without_record(context);
-        }
-
-        let text = self.event.text();
-        let is_work = matches!(self.event.kind, EventKind::Worked { .. });
-        if self.is_failed_release() {
-            return Wording::new(&self.event, text);
-        }
-        if let Some(problem) = self.problem() {
-            let why = outcome(problem).map_or_else(|| problem.text(), Outcome::text);
-            let marked_by = if is_work { &self.event } else { problem };
-            return Wording::new(marked_by, advise!("{}: {}", text, why));
-        }
-        // The operation's own end or a recovery knows more than a record without a good result.
-        let is_complete = is_work && self.event.level() == Level::Done;
-        let is_release = matches!(self.event.kind, EventKind::Released { .. });
-        let extra =
-            if is_complete || is_release { String::new() } else { self.last_result(context) };
-        Wording { marked_by: &self.event, text, extra }
+        let kind = EventKind::Finding { level: marked_by.level(), droplet: self.droplet(), text };
+        Event::new(self.event.id, self.at(), kind)
     }
 
     fn wording_without_record(&self, context: &Context) -> Wording<'_> {
         let start = &self.event;
         let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
-            (&start.kind, self.problem().or(self.end()))
+            (&start.kind, self.last_end())
         else {
             // A recovery mostly follows a harmless interruption.
             let text = match &start.kind {
@@ -202,12 +166,9 @@ impl EventRow {
         };
 
         let sentence = |text: Advice| text.into_sentence(context.cluster.observation());
-        if self.tells_start() {
-            Wording {
-                marked_by: start,
-                text: sentence(reason.clone()),
-                extra: self.last_result(context),
-            }
+        if matches!(kind.whole(), Kind::Up | Kind::Down) {
+            let extra = context.complete(result.to_advice());
+            Wording { marked_by: start, text: sentence(reason.clone()), extra }
         } else if *kind == Kind::Recover {
             // A recovery's reason names unfinished work, which would contradict its result.
             Wording::new(end, sentence(result.into()))
@@ -220,23 +181,36 @@ impl EventRow {
         }
     }
 
+    /// Returns the row in at most `width` columns, with its author if there is room.
+    pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
+        let mut line = self.line_without_author(context, width);
+        let Some(entry) = self.entry() else { return line };
+
+        let author = entry.author();
+        let width = usize::from(width);
+        let column = width.saturating_sub(AUTHOR_WIDTH.max(author.width())).min(MAX_AUTHOR_COLUMN);
+        let start = column.max(line.width() + GAP.len());
+        if start + author.width() <= width {
+            line.push_span(" ".repeat(start - line.width()));
+            line.spans.extend(context.highlight(Span::styled(author, context.theme().label)).spans);
+        }
+        line
+    }
+
     /// Returns the row's time, symbol and text in at most `width` columns, and notes that its events
     /// are in sight.
-    pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
+    pub fn line_without_author(&self, context: &Context, width: u16) -> Line<'static> {
         let theme = context.theme();
         context.targets.borrow_mut().events.extend(self.events().map(|event| event.id));
-        let Wording { marked_by, mut text, extra } = self.wording(context);
+        let Wording { marked_by, mut text, extra } = self.wording(context, Length::Full);
         let mut line = self.prefix(marked_by, context);
 
         let count =
             if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let free_width = usize::from(width).saturating_sub(line.width() + count.width());
         // The reason of a scaling matters more than the names of its droplets.
-        if let EventKind::Scaled(record) = &self.event.kind
-            && self.problem().is_none()
-            && text.plain().width() > free_width
-        {
-            text = record.to_string().into();
+        if self.entry().is_some() && text.plain().width() > free_width {
+            text = self.wording(context, Length::Short).text;
         }
 
         let is_heading = matches!(self.place, Place::Heading(_));
@@ -245,10 +219,9 @@ impl EventRow {
         let text = shorten(text, free_width, theme);
 
         // If the extra text fits, it takes the place of the count.
-        let gap = "  ";
-        let width_with_extra = text.width() + gap.len() + extra.width();
+        let width_with_extra = text.width() + GAP.len() + extra.width();
         let shows_extra = !extra.is_empty() && width_with_extra <= free_width;
-        let suffix = if shows_extra { format!("{gap}{}", fit(&extra, free_width)) } else { count };
+        let suffix = if shows_extra { format!("{GAP}{}", fit(&extra, free_width)) } else { count };
 
         line.spans.extend(text.spans);
         line.spans.extend(context.highlight(Span::styled(suffix, theme.label)).spans);
@@ -257,15 +230,18 @@ impl EventRow {
 
     /// Returns two lines for a failed operation that does not fit in one, because its reason comes last.
     pub fn wrapped_failure(&self, context: &Context, width: u16) -> Option<[Line<'static>; 2]> {
-        let last = self.problem().unwrap_or(&self.event);
-        let has_failed =
-            matches!(outcome(last), Some(Outcome::Failed(_))) || self.is_failed_release();
+        let last = self.last_end().unwrap_or(&self.event);
+        let has_failed = match self.entry() {
+            Some(entry) if entry.task().is_none() => entry.has_failed(),
+            Some(entry) => self.problem(entry).is_some_and(|it| it.level() == Level::Error),
+            None => matches!(outcome(last), Some(Outcome::Failed(_))),
+        };
         if !has_failed || self.event.count > 1 {
             return None;
         }
 
         let theme = context.theme();
-        let Wording { marked_by, text, .. } = self.wording(context);
+        let Wording { marked_by, text, .. } = self.wording(context, Length::Full);
         let mut first = self.prefix(marked_by, context);
         let free_width = usize::from(width).saturating_sub(first.width());
         let mut text = context.highlight(context.complete(text.cleaned()));
@@ -313,8 +289,13 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
         EventKind::OperationStarted { kind, .. } if kind.direction() == ScalingAction::Down => {
             ("▼", theme.capacity)
         }
-        EventKind::Scaled(ScalingRecord { from, to, .. })
-        | EventKind::ServingChanged { from, to } => {
+        EventKind::Recorded(entry)
+            if let Some(task @ (Task::Add | Task::Remove)) = entry.task()
+                && entry.level() == Level::Info =>
+        {
+            (if task == Task::Add { "▲" } else { "▼" }, theme.capacity)
+        }
+        EventKind::ServingChanged { from, to } => {
             (if to > from { "▲" } else { "▼" }, theme.capacity)
         }
         _ => theme.level(event.level()),
@@ -324,7 +305,7 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 /// Puts the rows of each incident below its heading. Its steps replace the findings that say the
 /// same, but the row of a release replaces the step for its start.
 pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
-    let releases = rows.iter().filter(|row| matches!(row.event.kind, EventKind::Released { .. }));
+    let releases = rows.iter().filter(|row| row.entry().is_some_and(|it| it.task().is_none()));
     let release_starts: Vec<Timestamp> = releases.map(EventRow::at).collect();
 
     let mut all = Vec::with_capacity(rows.len());

@@ -103,10 +103,10 @@ fn problem_list(page: &WhyPage, context: &Context) -> Panel {
 fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
     let is_change = |event: &Event| match &event.kind {
         EventKind::OperationStarted { kind, .. } => kind.direction() != ScalingAction::NoChange,
-        EventKind::Worked { record, .. } => {
-            Kind::from(record.task).direction() != ScalingAction::NoChange
+        EventKind::Recorded(entry) => {
+            entry.task().is_some_and(|task| Kind::from(task).direction() != ScalingAction::NoChange)
         }
-        kind => matches!(kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }),
+        kind => matches!(kind, EventKind::ServingChanged { .. }),
     };
     Panel::new("Last changes", last_event_lines(context, (width, count), is_change))
 }

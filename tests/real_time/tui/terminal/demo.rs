@@ -72,7 +72,7 @@ fn a_clone_is_added_and_removed() {
     pty.keys("d");
     pty.expect("Deletes   web002");
     pty.keys("y");
-    pty.expect("web002 was removed");
+    pty.expect("Removed web002");
     pty.keys("q");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
@@ -109,7 +109,8 @@ fn the_default_demo_opens_with_the_recording_of_its_incident() {
     pty.press("e");
     // The filter finds the event however many have followed it.
     pty.keys("/final logs\r");
-    pty.expect("The final logs of web001 were kept");
+    pty.expect("Events matching");
+    pty.expect("Removed web001");
 }
 
 #[test]

@@ -164,7 +164,7 @@ impl Pty {
     /// Waits for the end of a scale-up, and for the refresh after it. That refresh would change an
     /// open dialog, which then ignores a confirmation for a second.
     pub fn expect_new_clone(&mut self, name: &str) {
-        self.expect(&format!("{name} is serving"));
+        self.expect(&format!("Added {name}"));
         self.wait_for("the refresh after the operation", |pty| {
             let text = pty.text();
             let shows_steps = text.contains("✓ created");

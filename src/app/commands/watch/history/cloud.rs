@@ -1,6 +1,6 @@
 //! Reads the history that DigitalOcean keeps: actions on droplets, and the records in the tags.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use crate::io::hook::Processes;
 use crate::model::cluster::{
     ClusterSpec, DropletId, ReleaseRecord, ScalingRecord, WorkRecord, advise, format_duration,
 };
+use crate::model::ledger::{Ledger, Records};
 use crate::model::release::PastRelease;
 
 /// The timeout for each part that is read from the cloud.
@@ -32,9 +33,7 @@ pub struct CloudHistory {
     /// The names of the cluster's droplets, if they could be read.
     pub droplets: Option<HashMap<DropletId, String>>,
     pub actions: Vec<DropletAction>,
-    pub scalings: Vec<ScalingRecord>,
-    pub work: Vec<WorkRecord>,
-    pub releases: Vec<PastRelease>,
+    pub ledger: Ledger,
 }
 
 /// Returns what can be read, and warns about the rest.
@@ -76,16 +75,22 @@ pub async fn read_parts(
         tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some());
     let releases = if has_releases { read_releases(client, spec).await } else { Ok(Vec::new()) };
 
-    let droplet_names = droplets
-        .map(|droplets| droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect());
+    let droplets = or_nothing(droplets.map(Some), "no current droplets", console);
+    let actions = or_nothing(actions, "no actions on droplets", console);
     let tag_names = tags.iter().map(|tag| tag.name.as_str());
-    Ok(CloudHistory {
-        account: account.ok().and_then(|account| account.id),
-        droplets: or_nothing(droplet_names.map(Some), "no current droplets", console),
-        actions: or_nothing(actions, "no actions on droplets", console),
+    let ledger = Ledger::new(Records {
         scalings: ScalingRecord::parse_all(&spec.clone_prefix, tag_names.clone()),
         work: WorkRecord::parse_all(&spec.clone_prefix, tag_names),
         releases: or_nothing(releases, "no releases", console),
+        droplets: droplets.iter().flatten().collect(),
+        // The table calls any work without a result unfinished.
+        running: BTreeSet::new(),
+    });
+    Ok(CloudHistory {
+        account: account.ok().and_then(|account| account.id),
+        droplets: droplets.map(|all| all.into_iter().map(|it| (it.id, it.name)).collect()),
+        actions,
+        ledger,
     })
 }
 

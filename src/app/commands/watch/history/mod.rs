@@ -1,15 +1,13 @@
 //! `history`: shows past operations, from the journals of this machine, the records in the tags,
 //! and DigitalOcean's list of recent actions.
 
-mod authors;
 mod cloud;
+mod operations;
 mod own;
-mod own_scalings;
-mod queue_workers;
 mod rows;
 mod summary;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -34,16 +32,13 @@ use crate::control::recording::{
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{ClusterSpec, DropletId, ScalingRecord, WorkRecord, advise};
+use crate::model::cluster::{ClusterSpec, DropletId, Nonce, advise};
 use crate::model::findings::Level;
-use crate::model::release::PastRelease;
+use crate::model::ledger::{Entry, Ledger, Subject};
 use crate::simulator::SimulatedCloud;
 use crate::util::amount::plural;
-use authors::{Requester, Requesters};
 use cloud::CloudHistory;
 use own::Identity;
-use own_scalings::OwnScaling;
-use queue_workers::LaterDeletions;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct HistoryArgs {
@@ -70,12 +65,9 @@ enum HistoryEntry {
     /// A line of the history file.
     Step(Box<Record>),
     /// An action on a droplet, the droplet's name, and the operation that has requested it.
-    Action(DropletAction, String, Option<Requester>),
-    /// A scaling that is missing from the history file, such as one by another machine.
-    Scaling(ScalingRecord),
-    /// Work on droplets that is missing from the history file.
-    Work(WorkRecord),
-    Release(Box<PastRelease>),
+    Action(DropletAction, String, Option<Arc<Entry>>),
+    /// An operation that the history file does not have, such as a release or one of another machine.
+    Recorded(Arc<Entry>),
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
     Incident(Box<Incident>),
@@ -98,58 +90,21 @@ pub async fn run(
         let text = "there is no folder for the history file: set HOME or XDG_STATE_HOME";
         return Err(Failure::new(Exit::Usage, text));
     };
-
-    let mut records = read_journal(&folder, console)?;
-    let of_service = read_service_journal(&folder, config, console);
-    let complete_since = Option::max(
-        start_if_full(&folder, &records),
-        start_if_full(Path::new(SERVICE_FOLDER), &of_service),
-    );
-    records.extend(of_service);
-    records.sort_by_key(|record| record.at);
-    let tail = Tail::new(&folder);
-    records.retain(|record| is_of_cluster(record, cluster));
-
-    let cloud = match config {
-        Some(config) => cloud::read(config, global, environment, console).await,
-        None => CloudHistory::default(),
-    };
-
-    let start = period_start(args, config, console)?;
-    if let Some(complete_since) = complete_since
-        && start.map_or(args.limit.is_none(), |start| start < complete_since)
-    {
-        console.note(&format!(
-            "The history file is full, so it has dropped anything before {}",
-            rows::format_time(complete_since)
-        ));
-    }
-    let mut identity = Identity::new(&cloud, &records, &folder, config);
-    let mut recording = RecordedPeriod::default();
-    let mut incidents = Vec::new();
-    if args.details
-        && let Some(config) = config
-    {
-        let read_from = start.map_or(0, |start| start.as_second() - LEAD_UP_S);
-        recording = identity.read_recording(&folder, config, read_from, console);
-        incidents = incidents_in(&recording, config);
-    }
-
-    let mut filter = RecordFilter {
-        cluster,
-        identity,
-        shows_output: args.details,
-        later_deletions: LaterDeletions::default(),
-    };
     let flags = match config {
         Some(config) => ClusterFlags::new(global, config),
         None => ClusterFlags::as_given(global),
     };
-    let mut printer = HistoryPrinter::new(args, &cloud, flags, console);
-    let mut entries = merge(filter.select(records), recording, incidents, cloud);
-    if let Some(start) = start {
-        entries.retain(|entry| entry.at() >= start);
-    }
+
+    let of_service = read_service_journal(&folder, config, console);
+    let cloud = async {
+        match config {
+            Some(config) => cloud::read(config, global, environment, console).await,
+            None => CloudHistory::default(),
+        }
+    };
+    let sources = Sources { folder: &folder, of_service, config, cluster, flags };
+    let History { entries, filter, mut printer, tail } =
+        read(args, sources, cloud, console).await?;
 
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
         console.print("No history yet.\n")?;
@@ -169,13 +124,83 @@ pub async fn table(
     folder: &Path,
     console: Console,
 ) -> Result<String, Failure> {
-    let records = read_journal(folder, console)?;
     let actions = async { Ok(client.all_actions()) };
     let cloud = cloud::read_parts(client.clone(), actions, spec, console).await?;
+    let sources = Sources {
+        folder,
+        of_service: Vec::new(),
+        config: None,
+        cluster: Some(&spec.name),
+        flags: ClusterFlags::default(),
+    };
+    let mut history = read(&HistoryArgs::default(), sources, async { cloud }, console).await?;
+    Ok(history.printer.render(&history.entries, None))
+}
 
-    let mut printer =
-        HistoryPrinter::new(&HistoryArgs::default(), &cloud, ClusterFlags::default(), console);
-    Ok(printer.render(&merge(records, RecordedPeriod::default(), Vec::new(), cloud), None))
+/// What `history` reads on this machine.
+struct Sources<'a> {
+    folder: &'a Path,
+    /// The history file of the system's service.
+    of_service: Vec<Record>,
+    config: Option<&'a Config>,
+    /// The name of the cluster to show, or `None` for all clusters.
+    cluster: Option<&'a str>,
+    flags: ClusterFlags,
+}
+
+/// The entries of the chosen period, and what is needed to print them and later ones.
+struct History<'a> {
+    entries: Vec<HistoryEntry>,
+    filter: RecordFilter<'a>,
+    printer: HistoryPrinter,
+    tail: Tail,
+}
+
+async fn read<'a>(
+    args: &HistoryArgs,
+    sources: Sources<'a>,
+    cloud: impl Future<Output = CloudHistory>,
+    console: Console,
+) -> Result<History<'a>, Failure> {
+    let Sources { folder, of_service, config, cluster, flags } = sources;
+    let mut records = read_journal(folder, console)?;
+    let complete_since = Option::max(
+        start_if_full(folder, &records),
+        start_if_full(Path::new(SERVICE_FOLDER), &of_service),
+    );
+    records.extend(of_service);
+    records.sort_by_key(|record| record.at);
+    let tail = Tail::new(folder);
+    records.retain(|record| is_of_cluster(record, cluster));
+    let cloud = cloud.await;
+
+    let start = period_start(args, config, console)?;
+    if let Some(complete_since) = complete_since
+        && start.map_or(args.limit.is_none(), |start| start < complete_since)
+    {
+        console.note(&format!(
+            "The history file is full, so it has dropped anything before {}",
+            rows::format_time(complete_since)
+        ));
+    }
+    let mut identity = Identity::new(&cloud, &records, folder, config);
+    let mut recording = RecordedPeriod::default();
+    let mut incidents = Vec::new();
+    if args.details
+        && let Some(config) = config
+    {
+        let read_from = start.map_or(0, |start| start.as_second() - LEAD_UP_S);
+        recording = identity.read_recording(folder, config, read_from, console);
+        incidents = incidents_in(&recording, config);
+    }
+
+    let filter = RecordFilter { cluster, identity, shows_output: args.details };
+    let mut entries = merge(filter.select(records), recording, incidents, &cloud);
+    if let Some(start) = start {
+        entries.retain(|entry| entry.at() >= start);
+    }
+    let printer = HistoryPrinter::new(args, cloud, flags, console);
+    Ok(History { entries, filter, printer, tail })
 }
 
 /// An invalid configuration is only a warning, since the history file can be read without one.
@@ -213,7 +238,7 @@ fn incidents_in(recording: &RecordedPeriod, config: &Config) -> Vec<Incident> {
 async fn follow(
     mut tail: Tail,
     folder: &Path,
-    mut filter: RecordFilter<'_>,
+    filter: RecordFilter<'_>,
     mut printer: HistoryPrinter,
 ) -> Result<Exit, Failure> {
     loop {
@@ -232,17 +257,15 @@ struct RecordFilter<'a> {
     identity: Identity,
     /// Whether the output of hooks is shown.
     shows_output: bool,
-    later_deletions: LaterDeletions,
 }
 
 impl RecordFilter<'_> {
-    fn select(&mut self, mut records: Vec<Record>) -> Vec<Record> {
+    fn select(&self, mut records: Vec<Record>) -> Vec<Record> {
         records
             .retain(|record| is_of_cluster(record, self.cluster) && self.identity.may_show(record));
         if !self.shows_output {
             records.retain(|record| !record.has_output());
         }
-        self.later_deletions.rename(&mut records);
         records
     }
 }
@@ -256,22 +279,19 @@ struct HistoryPrinter {
     is_detailed: bool,
     /// The cluster's droplets, if they are known.
     existing: Option<BTreeSet<u64>>,
+    ledger: Ledger,
     flags: ClusterFlags,
     console: Console,
 }
 
 impl HistoryPrinter {
-    fn new(
-        args: &HistoryArgs,
-        cloud: &CloudHistory,
-        flags: ClusterFlags,
-        console: Console,
-    ) -> Self {
+    fn new(args: &HistoryArgs, cloud: CloudHistory, flags: ClusterFlags, console: Console) -> Self {
         let table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]);
         Self {
             table: table.wrapped("REASON").or_stacked("DROPLET"),
             is_detailed: args.details || args.follow,
             existing: cloud.droplets.as_ref().map(|names| names.keys().map(|id| id.0).collect()),
+            ledger: cloud.ledger,
             flags,
             console,
         }
@@ -289,8 +309,10 @@ impl HistoryPrinter {
 
         let console = self.console;
         if console.format == OutputFormat::Json {
-            for entry in last(&entries, limit) {
-                console.document_line(&entry.document())?;
+            let newest = last(&entries, limit).iter();
+            let documents: Vec<Value> = newest.flat_map(HistoryEntry::documents).collect();
+            for document in last(&documents, limit) {
+                console.document_line(document)?;
             }
             return Ok(());
         }
@@ -306,7 +328,7 @@ impl HistoryPrinter {
         let rows = if self.is_detailed {
             rows::steps(entries, style)
         } else {
-            rows::summary(entries, existing, style)
+            operations::rows(entries, &self.ledger, existing, style)
         };
         for row in last(&rows, limit) {
             self.table.row(row.clone());
@@ -384,34 +406,24 @@ fn merge(
     records: Vec<Record>,
     recording: RecordedPeriod,
     incidents: Vec<Incident>,
-    cloud: CloudHistory,
+    cloud: &CloudHistory,
 ) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets.clone().unwrap_or_default();
     names.extend(recorded_names(&records, &recording));
 
     let mut entries = Vec::new();
-    let requesters = Requesters::new(&cloud);
     for action in &cloud.actions {
-        if let Some(name) = action.droplet.and_then(|id| names.get(&id)) {
-            let requester = requesters.find(action);
+        let Some(id) = action.droplet else { continue };
+        if let Some(name) = names.get(&id) {
+            let requester = cloud.ledger.requester(id, &action.kind, action.started_at).cloned();
             entries.push(HistoryEntry::Action(action.clone(), name.clone(), requester));
         }
     }
-    for work in cloud.work {
-        let id = Some(work.nonce.to_string());
-        if !records.iter().any(|record| record.operation == id) {
-            entries.push(HistoryEntry::Work(work));
-        }
-    }
-    // A scaling keeps the lock for some time, so other work of its second came before it.
-    let own_scalings = OwnScaling::find_all(&records);
-    for scaling in ScalingRecord::join_extensions(&cloud.scalings) {
-        if !own_scalings.iter().any(|own| own.has_written(&scaling)) {
-            entries.push(HistoryEntry::Scaling(scaling));
-        }
-    }
+
+    let own: HashSet<&Nonce> = records.iter().filter_map(|it| it.operation.as_ref()).collect();
+    let others = cloud.ledger.entries().iter().filter(|entry| !own.contains(&entry.id));
+    entries.extend(others.cloned().map(HistoryEntry::Recorded));
     entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
-    entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
 
     let no_run = "";
     for event in recording.events_without(no_run) {
@@ -448,9 +460,7 @@ impl HistoryEntry {
         match self {
             Self::Step(record) => record.at,
             Self::Action(action, ..) => action.started_at,
-            Self::Work(work) => work.at,
-            Self::Scaling(entry) => entry.at,
-            Self::Release(release) => release.record.at,
+            Self::Recorded(entry) => entry.started_at,
             Self::Incident(incident) => incident.at,
             Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
@@ -473,12 +483,9 @@ impl HistoryEntry {
         }
     }
 
-    fn release(&self) -> Option<&PastRelease> {
-        if let Self::Release(release) = self { Some(release) } else { None }
-    }
-
-    fn document(&self) -> Value {
-        match self {
+    fn documents(&self) -> Vec<Value> {
+        let document = match self {
+            Self::Recorded(entry) => return record_documents(entry),
             Self::Step(record) => {
                 let mut document = json!({ "source": "journal" });
                 if let Value::Object(fields) = &mut document
@@ -495,6 +502,7 @@ impl HistoryEntry {
                 "droplet_name": name,
                 "action": action,
                 "host": requester.as_ref().map(|requester| &requester.host),
+                "operation": requester.as_ref().map(|requester| &requester.id),
             }),
             Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
                 json!({
@@ -523,11 +531,26 @@ impl HistoryEntry {
                 "droplets": incident.droplets,
                 "is_ongoing": incident.is_ongoing,
             }),
-            Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
-            Self::Work(work) => json!({ "source": "work", "at": work.at, "work": work }),
-            Self::Release(release) => {
-                json!({ "source": "release", "at": release.record.at, "release": release })
-            }
-        }
+        };
+        vec![document]
     }
+}
+
+/// Returns a document for each record of an operation. A scaling only shows its work record if it has
+/// failed or has no other.
+fn record_documents(entry: &Entry) -> Vec<Value> {
+    let document = |source: &str, field: &str, record: Value| json!({ "source": source, "at": entry.started_at, "operation": entry.id, field: record });
+    let (record, scaling) = match &entry.subject {
+        Subject::Release(release) => return vec![document("release", "release", json!(release))],
+        Subject::Work { record, scaling, .. } => (record, scaling),
+    };
+
+    let mut documents = Vec::new();
+    if scaling.is_none() || entry.has_failed() {
+        documents.push(document("work", "work", json!(record)));
+    }
+    if let Some(scaling) = scaling {
+        documents.push(document("log", "scaling", json!(scaling)));
+    }
+    documents
 }

@@ -1,24 +1,26 @@
 //! Reports when another process has ended a release, a pause or a detachment. These states are not
 //! problems, so no other event would report their end.
 
+use super::origins;
 use crate::control::scaling::Kind;
-use crate::control::worker::control_loop::event::{EventKind, MAX_LAG, NewEvent, Topic};
+use crate::control::worker::control_loop::event::{EventKind, MAX_LAG, NewEvent};
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::model::cluster::{advise, elapsed};
+use crate::model::cluster::{Task, advise, elapsed};
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::release::describe_end_briefly;
 
 /// Returns an event for each state that has ended. `previous` is from before this evaluation.
 pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEvent> {
     let observation = &evaluation.observation;
+    let Some(before) = previous.observation() else { return Vec::new() };
     let mut events = Vec::new();
 
-    let was_releasing = previous.observation().is_some_and(|seen| seen.releasing.is_some());
+    let was_releasing = before.releasing.is_some();
     if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
         let end = describe_end_briefly(observation, &previous.spec);
         let kind = EventKind::done_elsewhere(None, advise!("The release has ended: {}", end));
-        events.push(kind.about(Some(Topic::ReleaseStep)));
+        events.push(NewEvent::from(kind).part_of(origins::release(observation)));
     }
 
     let has_pause_ended =
@@ -26,7 +28,10 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEve
     if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
         let text = "Autoscaling is no longer paused".to_owned();
         let kind = EventKind::FindingResolved { droplet: None, text: text.into() };
-        events.push(kind.about(Some(Topic::PauseEnd)));
+        let mut new_work =
+            observation.work_records.iter().filter(|it| !before.work_records.contains(it));
+        let resumption = new_work.rfind(|record| record.task == Task::Resume);
+        events.push(NewEvent::from(kind).part_of(resumption.map(|record| record.nonce.clone())));
     }
 
     for finding in previous.findings() {
@@ -38,7 +43,8 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEve
         {
             let text = format!("{} is behind the load balancer again", member.droplet.name);
             let kind = EventKind::FindingResolved { droplet: finding.droplet, text: text.into() };
-            events.push(kind.about(Some(Topic::TakeOut)));
+            let operation = origins::return_since(before.at, member, observation);
+            events.push(NewEvent::from(kind).part_of(operation));
         }
     }
     events

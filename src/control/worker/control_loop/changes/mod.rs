@@ -2,6 +2,7 @@
 
 mod ends;
 mod notices;
+mod origins;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem::{self, Discriminant, discriminant};
@@ -11,13 +12,14 @@ use std::time::Duration;
 pub use ends::find_ends;
 use jiff::{SignedDuration, Timestamp};
 use notices::ReportedNotices;
+use origins::Origins;
 
 use super::event::{EventKind, NewEvent, Topic};
 use crate::control::next::Situation;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::io::cloud::{Usage, WrongClock};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Observation, Problem, Role, advise, elapsed, short_list,
+    ClusterSpec, DropletId, Member, Nonce, Observation, Problem, Role, advise, elapsed, short_list,
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, GONE, Level, ProblemList, group_findings,
@@ -49,6 +51,7 @@ pub struct Changes {
     findings: Vec<Finding>,
     failed_requests: HashMap<FindingKey, FailedRequest>,
     recommendation: Option<Recommendation>,
+    origins: Origins,
     notices: ReportedNotices,
     errors_lasted_at: Option<Timestamp>,
     /// Whether the last event about errors was about unanswered requests.
@@ -114,17 +117,8 @@ impl Changes {
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));
-        for mut event in self.compare_findings(&findings, &evaluation.problems, situation) {
-            // A release adds and removes clones without a scaling record.
-            if observation.releasing.is_some() && event.topic.is_some_and(Topic::is_of_scaling) {
-                event.topic = Some(Topic::ReleaseStep);
-            }
-            events.push(event);
-        }
+        events.extend(self.compare_findings(&findings, &evaluation.problems, situation));
         events.extend(self.notices.compare(evaluation));
-        for event in &mut events {
-            event.tie_to(event.kind.droplet().and_then(|id| observation.member(id)));
-        }
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             let mut event = NewEvent::from(recommendation);
@@ -174,6 +168,9 @@ impl Changes {
         let missing = self.only_in(previous, &current);
         self.droplets = Some(current);
 
+        let release = if has_released { origins::release(observation) } else { None };
+        let remover = |member: &Member| origins::removal(member, observation);
+
         // A whole removal can fit between two refreshes, so a missing clone may never have been
         // seen draining. A scale-down or a release then explains why it is gone.
         let is_growing = !added.is_empty() || observation.members.iter().any(Member::is_pending);
@@ -181,14 +178,22 @@ impl Changes {
         let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
             let was_replaced = has_released && is_due_for_replacement(member, observation, spec);
             let was_surplus = member.role == Role::Clone && (has_scaled_down || was_replaced);
-            member.is_draining() || was_surplus
+            remover(member).is_some() || was_surplus
         });
 
-        let mut events = describe_arrivals(added, has_released);
-        if !removed.is_empty() {
-            let topic = if has_released { Topic::ReleaseStep } else { Topic::Removal };
-            let kind = EventKind::removed_elsewhere(&ids(&removed), &names(&removed));
-            events.push(kind.about(Some(topic)));
+        let mut events = Vec::new();
+        let creator = |member: &Member| match member.droplet.addition() {
+            Some(addition) => Some(addition.id()),
+            None if member.role == Role::Clone => release.clone(),
+            None => None,
+        };
+        for (operation, members) in by_operation(added, creator) {
+            let kind = EventKind::DropletsAdded { droplets: ids(&members), names: names(&members) };
+            events.push(NewEvent::from(kind).part_of(operation));
+        }
+        for (operation, members) in by_operation(removed, remover) {
+            let kind = EventKind::removed_elsewhere(&ids(&members), &names(&members));
+            events.push(NewEvent::from(kind).part_of(operation.or(release.clone())));
         }
         if !lost.is_empty() {
             let kind = EventKind::DropletsRemoved { droplets: ids(&lost), names: names(&lost) };
@@ -281,8 +286,10 @@ impl Changes {
         situation: Situation<'_>,
     ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
+        self.origins.note(findings, situation.observation);
         let mut events = self.find_new_problems(&previous, findings, problems);
         events.extend(self.find_ended_problems(&previous, findings, problems, situation));
+        self.origins.keep_only(&self.findings);
         events
     }
 
@@ -307,12 +314,13 @@ impl Changes {
             if problem.is_about_errors() {
                 self.were_errors_unanswered = problems.are_errors_unanswered();
             }
-            if problem.findings.iter().any(is_release) {
-                let kind = EventKind::done_elsewhere(None, problem.what);
-                events.push(kind.about(Some(Topic::ReleaseStart)));
+            let operations = self.origins.of_start(&problem.findings);
+            let event = if problem.findings.iter().any(is_release) {
+                EventKind::done_elsewhere(None, problem.what).about(Some(Topic::ReleaseStart))
             } else {
-                events.push(NewEvent::of_problem(&problem));
-            }
+                NewEvent::of_problem(&problem)
+            };
+            events.push(event.part_of(operations));
         }
         events
     }
@@ -347,7 +355,7 @@ impl Changes {
             }
         }
 
-        self.describe_ended_problems(resolved, gone)
+        self.describe_ended_problems(resolved, gone, observation)
     }
 
     /// Returns events for problems that were `resolved`, and for those whose droplets are `gone`.
@@ -355,20 +363,22 @@ impl Changes {
         &self,
         resolved: Vec<&Finding>,
         gone: Vec<&Finding>,
+        observation: &Observation,
     ) -> Vec<NewEvent> {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
             let text = group.describe_end(self.were_errors_unanswered);
             let kind = EventKind::FindingResolved { droplet: group.only_droplet(), text };
-            events.push(kind.about(group.findings().first().copied().and_then(Topic::of)));
+            let topic = group.findings().first().copied().and_then(Topic::of);
+            let operations = self.origins.of_end(group.findings(), observation);
+            events.push(kind.about(topic).part_of(operations));
         }
         for group in group_findings(gone) {
             let droplet = group.only_droplet();
             let text = advise!("{GONE}: {}", group.what());
-            let topic = group.findings().first().copied().and_then(Topic::of);
             let kind = EventKind::Finding { level: Level::Info, droplet, text };
-            let is_of_operation = |topic: &Topic| topic.is_of_scaling() || *topic == Topic::Return;
-            events.push(kind.about(topic.filter(is_of_operation)));
+            let operations = self.origins.of_end(group.findings(), observation);
+            events.push(NewEvent::from(kind).part_of(operations));
         }
         events
     }
@@ -420,24 +430,15 @@ fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &Clu
     observation.is_outdated(member, spec) || observation.renewal().is_some()
 }
 
-/// Returns one event for the clones of each scale-up, and one for all other new droplets.
-fn describe_arrivals(added: Vec<Member>, has_released: bool) -> Vec<NewEvent> {
-    let mut by_scaling = BTreeMap::<Option<Timestamp>, Vec<Member>>::new();
-    for member in added {
-        by_scaling.entry(member.added_at()).or_default().push(member);
+fn by_operation(
+    members: Vec<Member>,
+    operation_of: impl Fn(&Member) -> Option<Nonce>,
+) -> BTreeMap<Option<Nonce>, Vec<Member>> {
+    let mut groups = BTreeMap::<_, Vec<Member>>::new();
+    for member in members {
+        groups.entry(operation_of(&member)).or_default().push(member);
     }
-
-    let mut events = Vec::new();
-    for (scaled_at, members) in by_scaling {
-        let is_of_release = has_released && members.iter().all(|it| it.role == Role::Clone);
-        let topic = match scaled_at {
-            Some(_) => Some(Topic::Addition),
-            None => is_of_release.then_some(Topic::ReleaseStep),
-        };
-        let kind = EventKind::DropletsAdded { droplets: ids(&members), names: names(&members) };
-        events.push(NewEvent { scaled_at, ..kind.about(topic) });
-    }
-    events
+    groups
 }
 
 fn ids(members: &[Member]) -> Vec<DropletId> {

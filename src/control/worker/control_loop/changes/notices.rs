@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use super::origins;
 use crate::control::worker::control_loop::event::{EventKind, NewEvent};
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::model::cluster::{DropletId, elapsed};
@@ -54,7 +55,8 @@ impl ReportedNotices {
             let subject = (notice.kind, notice.droplet);
             let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
             if level_before.is_none_or(|level| level < notice.level) {
-                events.push(NewEvent::of_problem(&notice));
+                let operation = origins::of_notice(&notice, &evaluation.observation);
+                events.push(NewEvent::of_problem(&notice).part_of(operation));
             }
             let level = level_before.unwrap_or(notice.level).max(notice.level);
             let droplet = notice.droplet.and_then(|id| evaluation.observation.droplet(id));

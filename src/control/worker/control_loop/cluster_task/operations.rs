@@ -12,17 +12,16 @@ use super::queue::Lane;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Phase, Reporter,
-    Steering,
+    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Reporter, Steering,
 };
 use crate::control::worker::command::WaitingChange;
-use crate::control::worker::control_loop::event::{EventKind, NewEvent, Topic};
+use crate::control::worker::control_loop::event::EventKind;
 use crate::control::worker::control_loop::start_time::RunningTakeOut;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
 use crate::control::worker::driver::cancelled_by;
-use crate::model::cluster::{Advice, ClusterSpec, DropletId, Lock, Member, Observation, Work};
+use crate::model::cluster::{Advice, ClusterSpec, DropletId, Lock, Nonce, Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -99,7 +98,7 @@ impl ClusterTask<'_> {
     /// operation, because a person can still extend it or take it back.
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
         self.inbox.queue.continue_beside(&operation);
-        self.log_start(operation.kind(), operation.change.droplet(), operation.reason());
+        // Each attempt has an ID of its own, so only the end of the last one is logged.
         let droplet = operation.change.droplet();
 
         let runner = self.runner.fork();
@@ -108,7 +107,8 @@ impl ClusterTask<'_> {
         let deadline = Instant::now() + Lock::LONGEST_WAIT;
         let task = self.beside.spawn(async move {
             loop {
-                let (steering, report) = (Steering::default(), Arc::new(|_: &OperationState| {}));
+                let steering = Steering::default();
+                let report = Arc::new(|_: &OperationState| {});
                 let end =
                     runner.fork().run(operation.clone(), steering, report, stopped.clone()).await;
                 // The other operation may just have ended its wait, and have closed the lock.
@@ -211,9 +211,10 @@ impl ClusterTask<'_> {
     fn run_operation(
         &self,
         operation: Operation,
+        nonce: Nonce,
         report: Reporter,
     ) -> impl Future<Output = OperationEnd> + use<> {
-        let runner = self.runner.fork();
+        let runner = self.runner.fork_for(nonce);
         let steering = self.controls.steering.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
@@ -294,31 +295,49 @@ impl ClusterTask<'_> {
         if kind == Kind::Deploy {
             self.changes.is_release_own = true;
         }
+        let nonce = (self.runner.nonces)();
         // A release only logs the results of its steps.
         if !kind.is_of_release() {
-            self.log_start(kind, operation.change.droplet(), operation.reason());
+            self.log_start(&nonce, kind, operation.change.droplet(), operation.reason());
         }
 
         let steering = self.controls.steering.for_next_operation();
         self.controls = OperationControls::new(Some(&operation.change), steering);
         let reporter = self.reporter_with_cause(operation.cause().plain());
         self.state.workload.current = Some(operation.clone());
-        let running = self.run_operation(operation, reporter);
+        let running = self.run_operation(operation, nonce, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();
     }
 
-    pub(super) fn log_start(&mut self, kind: Kind, droplet: Option<DropletId>, reason: Advice) {
-        let mut event = NewEvent::from(EventKind::OperationStarted { kind, droplet, reason });
-        if kind.is_recovery()
-            && let Some(seen) = self.state.observation()
-            && let Some(member) = find_recovered(seen)
-        {
-            event.topic = Some(Topic::of_recovery(member, seen, &self.state.spec));
-            event.tie_to(Some(member));
+    pub(super) fn log_start(
+        &mut self,
+        nonce: &Nonce,
+        kind: Kind,
+        droplet: Option<DropletId>,
+        reason: Advice,
+    ) {
+        let start = EventKind::OperationStarted { kind, droplet, reason };
+        self.log(start.of_operation(nonce).part_of(self.expected_origins(kind)));
+    }
+
+    /// Returns what an operation of this kind would be a part of, by the last refresh.
+    fn expected_origins(&self, kind: Kind) -> Vec<Nonce> {
+        let Some(seen) = self.state.observation() else { return Vec::new() };
+        if kind.is_release_step() {
+            return Vec::from_iter(seen.release_record().map(|release| release.operation()));
         }
-        self.log(event);
+        if !kind.is_recovery() {
+            return Vec::new();
+        }
+
+        let mut droplets = seen.next_to_recover();
+        if droplets.is_empty() {
+            // A replacement reads the cluster itself, and can know earlier that its clone is ready.
+            droplets.extend(seen.members.iter().find(|member| member.is_being_added()));
+        }
+        droplets.into_iter().filter_map(|member| seen.unfinished_operation(member)).collect()
     }
 
     /// Returns a reporter that publishes only the cause of a running operation. The screen counts
@@ -371,10 +390,12 @@ impl ClusterTask<'_> {
             self.changes.is_release_own = false;
         }
         let end = EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome };
-        // A recovery can undo an addition, and still succeed.
-        let mut phases = operation.clones.iter().flat_map(|clone| &clone.phases);
-        let has_removed = kind.is_recovery() && phases.any(|state| state.phase == Phase::Delete);
-        self.log(end.about(has_removed.then_some(Topic::Removal)));
+        let mut origins = operation.part_of();
+        if origins.is_empty() && kind.is_release_step() {
+            // The step has ended before it had the lock.
+            origins = self.expected_origins(kind);
+        }
+        self.log(end.of_operation(&operation.nonce).part_of(origins));
     }
 
     /// Returns the kind that describes what an operation has actually done.
@@ -417,7 +438,7 @@ impl ClusterTask<'_> {
             self.record_taken_back(end);
         } else if end.was_locked_out() && self.inbox.queue.outlasts_lost_lock() {
             let event = EventKind::OperationPostponed { kind: end.state.kind, droplet };
-            self.log(event.about(Some(Topic::Postponement)));
+            self.log(event.of_operation(&end.state.nonce));
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.was_preempted);
         }
@@ -436,13 +457,6 @@ impl ClusterTask<'_> {
         }
         self.schedule();
     }
-}
-
-/// Returns the first droplet of a recovery that starts now. A replacement reads the cluster itself, so it
-/// can know that a new clone is ready before this observation does.
-fn find_recovered(observation: &Observation) -> Option<&Member> {
-    let due = observation.next_to_recover().first().copied();
-    due.or_else(|| observation.members.iter().find(|member| member.is_being_added()))
 }
 
 /// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.

@@ -11,7 +11,7 @@ use super::ClusterTask;
 use super::operations::mark_crashed;
 use crate::control::scaling::{OperationState, Plan, Reporter};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
-use crate::control::worker::control_loop::event::{EventKind, Topic};
+use crate::control::worker::control_loop::event::{EventKind, NewEvent};
 use crate::control::worker::driver::Driver;
 use crate::control::worker::driver::replacement::Replacement;
 use crate::model::cluster::{Advice, Droplet, DropletId, Nonce, ToAdvice, advise};
@@ -26,8 +26,6 @@ pub struct RunningReplacement {
     pub(super) news: mpsc::UnboundedReceiver<News>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
-    /// What that operation is about.
-    last_step: Option<Topic>,
     /// The clone that its scale-down removes, which is the new one if errors have risen with it.
     leaving: DropletId,
 }
@@ -73,14 +71,8 @@ impl ClusterTask<'_> {
         replacement.only_deletes = confirmed.only_deletes;
         let reason = confirmed.verb().ongoing(&droplet.name);
         tokio::spawn(self.run_replacement(replacement, sender));
-        self.inbox.replacement = Some(RunningReplacement {
-            droplet,
-            reason,
-            news,
-            announced: None,
-            last_step: None,
-            leaving: id,
-        });
+        self.inbox.replacement =
+            Some(RunningReplacement { droplet, reason, news, announced: None, leaving: id });
         self.publish_queue();
     }
 
@@ -149,20 +141,20 @@ impl ClusterTask<'_> {
                 let is_new = running.announced.as_ref() != Some(&operation.nonce);
                 running.announced = Some(operation.nonce.clone());
                 let is_removal = operation.kind.is_scale_down();
-                running.last_step = Some(if is_removal { Topic::Removal } else { Topic::Addition });
                 let reason = running.reason.clone();
 
                 if is_new {
                     let droplet = is_removal.then_some(running.leaving);
-                    self.log_start(operation.kind, droplet, reason.into());
+                    self.log_start(&operation.nonce, operation.kind, droplet, reason.into());
                 }
                 self.show_step(operation);
             }
             Some(News::Removal(clone)) => running.leaving = clone,
             Some(News::Message(level, text)) => {
                 // Other machines only have the rows of the steps, so a remark is a detail of the last one.
-                let topic = if level == Level::Info { running.last_step } else { None };
-                self.log(EventKind::Finding { level, droplet, text }.about(topic));
+                let operation = running.announced.clone();
+                let message = EventKind::Finding { level, droplet, text };
+                self.log(NewEvent { operation, ..message.into() });
             }
             None => {
                 self.inbox.replacement = None;

@@ -1,0 +1,135 @@
+//! Finds the operation whose effect a refresh has seen, from the tags of the droplet and from the records
+//! that name its ID.
+
+use std::borrow::Borrow;
+use std::collections::{HashMap, HashSet};
+
+use jiff::Timestamp;
+
+use crate::model::cluster::{Member, Nonce, Observation, Task, Work, WorkRecord, WorkResult};
+use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
+
+/// Remembers where each finding came from, because its droplet no longer says that when it ends.
+#[derive(Debug, Default)]
+pub struct Origins {
+    by_finding: HashMap<FindingKey, Origin>,
+}
+
+#[derive(Debug)]
+struct Origin {
+    found_at: Timestamp,
+    operation: Option<Nonce>,
+}
+
+impl Origins {
+    pub fn note(&mut self, findings: &[Finding], observation: &Observation) {
+        for finding in findings {
+            self.by_finding.entry(finding.key()).or_insert_with(|| Origin {
+                found_at: observation.at,
+                operation: find_cause(finding, observation),
+            });
+        }
+    }
+
+    pub fn keep_only(&mut self, findings: &[Finding]) {
+        let keys: HashSet<FindingKey> = findings.iter().map(Finding::key).collect();
+        self.by_finding.retain(|key, _| keys.contains(key));
+    }
+
+    /// Returns the operations that have caused these findings.
+    pub fn of_start(&self, findings: &[Finding]) -> Vec<Nonce> {
+        all_or_none(findings, |finding| self.cause(finding))
+    }
+
+    /// Returns the operations that have caused these findings, and those that have ended them.
+    pub fn of_end(&self, findings: &[&Finding], observation: &Observation) -> Vec<Nonce> {
+        let mut operations = all_or_none(findings, |finding| self.cause(finding));
+        operations.extend(all_or_none(findings, |finding| self.remedy(finding, observation)));
+        operations
+    }
+
+    fn cause(&self, finding: &Finding) -> Option<Nonce> {
+        self.by_finding.get(&finding.key())?.operation.clone()
+    }
+
+    fn remedy(&self, finding: &Finding, observation: &Observation) -> Option<Nonce> {
+        if !matches!(finding.kind, FindingKind::Off | FindingKind::Detached | FindingKind::LeftOut)
+        {
+            return None;
+        }
+        let found_at = self.by_finding.get(&finding.key())?.found_at;
+        return_since(found_at, observation.member(finding.droplet?)?, observation)
+    }
+}
+
+/// An event about several droplets needs its own row if no operation explains one of them.
+fn all_or_none(
+    findings: &[impl Borrow<Finding>],
+    operation_of: impl Fn(&Finding) -> Option<Nonce>,
+) -> Vec<Nonce> {
+    let all: Option<Vec<Nonce>> = findings.iter().map(|it| operation_of(it.borrow())).collect();
+    all.unwrap_or_default()
+}
+
+fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
+    let member = finding.droplet.and_then(|id| observation.member(id));
+    match finding.kind {
+        FindingKind::Releasing { .. } => release(observation),
+        FindingKind::PartlyCreated
+        | FindingKind::PartlyRemoved
+        | FindingKind::Finishing { .. }
+        | FindingKind::Drained
+        | FindingKind::LeftOut => observation.unfinished_operation(member?),
+        FindingKind::TakenOut => {
+            let record = observation.last_work_on(member?)?;
+            let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
+            let has_left_it_out = !is_done && record.task != Task::Attach;
+            (record.task == Task::Detach || has_left_it_out).then(|| record.nonce.clone())
+        }
+        FindingKind::Paused { .. } => {
+            setting(Task::Pause, observation.pauses.last()?.until, observation)
+        }
+        FindingKind::TemporaryLimits { .. } => {
+            setting(Task::SetLimits, observation.temporary_limits()?.until, observation)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the operation that has set the pause or the limits with this end.
+fn setting(task: Task, until: Timestamp, observation: &Observation) -> Option<Nonce> {
+    let has_set_it = |record: &&WorkRecord| {
+        record.task == task && record.terms.is_some_and(|terms| terms.until == until)
+    };
+    Some(observation.work_records.iter().rfind(has_set_it)?.nonce.clone())
+}
+
+pub fn of_notice(notice: &Notice, observation: &Observation) -> Option<Nonce> {
+    if !matches!(notice.kind, NoticeKind::Unconfirmed | NoticeKind::Failure(Work::Recovery)) {
+        return None;
+    }
+    observation.unfinished_operation(observation.member(notice.droplet?)?)
+}
+
+pub fn release(observation: &Observation) -> Option<Nonce> {
+    Some(observation.release_record()?.operation())
+}
+
+/// Returns the operation that has deleted a droplet. `member` is how the last refresh has seen it.
+pub fn removal(member: &Member, observation: &Observation) -> Option<Nonce> {
+    if member.is_draining() {
+        return Some(WorkRecord::in_progress(&member.droplet)?.nonce);
+    }
+    let is_of_member = |record: &&WorkRecord| record.droplets.contains(&member.droplet.id);
+    let record = observation.scaling_work.iter().rfind(is_of_member)?;
+    let is_deleted = record.end.is_none_or(|end| end.result == WorkResult::Done);
+    (record.task == Task::Remove && is_deleted).then(|| record.nonce.clone())
+}
+
+/// Returns the operation that brings a droplet back, or has done so since this time.
+pub fn return_since(since: Timestamp, member: &Member, observation: &Observation) -> Option<Nonce> {
+    let record = observation.last_work_on(member)?;
+    let is_return = matches!(record.task, Task::Attach | Task::PowerOn | Task::Recover);
+    let is_new = record.end.is_none_or(|end| end.at.as_second() >= since.as_second());
+    (is_return && is_new).then(|| record.nonce.clone())
+}

@@ -1,0 +1,225 @@
+//! The ledger: one entry for each operation, whichever machines have worked on it.
+//!
+//! Whatever belongs to an operation carries its ID, and a droplet is known by its own ID, so nothing
+//! here is joined by a name or by a window of time. [`Ledger::new`] makes the entries from the records
+//! in the tags, which are the same on all machines. [`Ledger::fold`] adds what only one machine knows,
+//! such as its events or the lines of its history file.
+//!
+//! Two records have no ID of their own. A work record names a scaling record by its exact time, and
+//! the ID of a release follows from its start.
+
+mod entry;
+mod fold;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+pub use entry::Entry;
+pub(crate) use entry::{Progress, Subject};
+pub(crate) use fold::{Detail, Group};
+pub(crate) use words::{Length, name_setting};
+
+use super::cluster::{
+    Droplet, DropletId, Nonce, Observation, ScalingRecord, Task, WorkRecord, WorkResult,
+};
+use super::release::PastRelease;
+
+/// What the tags say about operations.
+#[derive(Default)]
+pub struct Records<'a> {
+    pub(crate) scalings: Vec<ScalingRecord>,
+    /// The work records of all tasks, oldest first.
+    pub(crate) work: Vec<WorkRecord>,
+    pub(crate) releases: Vec<PastRelease>,
+    /// The cluster's droplets, whose tags name the additions and removals that have not ended.
+    pub(crate) droplets: Vec<&'a Droplet>,
+    /// The operations that have a lock or a reservation.
+    pub(crate) running: BTreeSet<Nonce>,
+}
+
+impl<'a> Records<'a> {
+    pub fn of(observation: &'a Observation, scalings: &[ScalingRecord]) -> Self {
+        let work = observation.work_records.iter().chain(observation.scaling_work.iter());
+        Self {
+            scalings: scalings.to_vec(),
+            work: work.cloned().collect(),
+            releases: PastRelease::all(observation),
+            droplets: observation.members.iter().map(|member| &member.droplet).collect(),
+            running: observation.running_operations().collect(),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Ledger {
+    /// The oldest comes first.
+    entries: Vec<Arc<Entry>>,
+    /// The position of each entry, by its ID and by that of its scaling record.
+    positions: HashMap<Nonce, usize>,
+    /// What was done to each droplet.
+    work_on: HashMap<DropletId, Vec<WorkOnDroplet>>,
+}
+
+#[derive(Debug)]
+struct WorkOnDroplet {
+    operation: Nonce,
+    task: Task,
+    result: Option<WorkResult>,
+    started_at: Timestamp,
+    ended_at: Option<Timestamp>,
+}
+
+impl Ledger {
+    pub fn new(records: Records<'_>) -> Self {
+        let Records { mut scalings, work, releases, droplets, running } = records;
+        let mut ledger = Self::default();
+
+        let mut operations = BTreeMap::<Nonce, OperationRecords>::new();
+        for record in work {
+            ledger.add_work(&record);
+            operations.entry(record.nonce.clone()).or_default().stored.push(record);
+        }
+        for droplet in droplets {
+            if let Some(record) = WorkRecord::in_progress(droplet) {
+                ledger.add_work(&record);
+                operations.entry(record.nonce.clone()).or_default().in_progress.push(record);
+            }
+            // A new clone shows its record before the account's tags are read again.
+            if let Some(addition) = droplet.addition() {
+                let creation = WorkRecord::of_scaling(&addition, addition.id());
+                ledger.add_work(&WorkRecord { droplets: vec![droplet.id], ..creation });
+                if !scalings.contains(&addition) {
+                    scalings.push(addition);
+                }
+            }
+        }
+
+        let mut entries = Vec::new();
+        for release in releases {
+            let steps = operations.remove(&release.record.operation()).unwrap_or_default();
+            entries.push(Entry::of_release(release, &steps));
+        }
+        scalings.sort_by_key(|scaling| scaling.at);
+        add_scalings(&mut operations, ScalingRecord::join_extensions(&scalings));
+        for (id, records) in operations {
+            let has_lock = running.contains(&id);
+            entries.extend(Entry::of_work(id, records, has_lock));
+        }
+
+        entries.sort_by_key(Entry::order);
+        for entry in entries {
+            ledger.add_entry(entry);
+        }
+        ledger
+    }
+
+    fn add_work(&mut self, record: &WorkRecord) {
+        for droplet in &record.droplets {
+            self.work_on.entry(*droplet).or_default().push(WorkOnDroplet {
+                operation: record.nonce.clone(),
+                task: record.task,
+                result: record.end.map(|end| end.result),
+                started_at: record.at,
+                ended_at: record.end.map(|end| end.at),
+            });
+        }
+    }
+
+    fn add_entry(&mut self, entry: Entry) {
+        let position = self.entries.len();
+        self.positions.insert(entry.id.clone(), position);
+        if let Some(scaling) = entry.scaling() {
+            self.positions.entry(scaling.id()).or_insert(position);
+        }
+        self.entries.push(Arc::new(entry));
+    }
+
+    /// Returns all entries, the oldest first.
+    pub fn entries(&self) -> &[Arc<Entry>] {
+        &self.entries
+    }
+
+    fn entry(&self, id: &Nonce) -> Option<&Arc<Entry>> {
+        self.entries.get(*self.positions.get(id)?)
+    }
+
+    /// Returns the operation that has requested an action of DigitalOcean, such as `shutdown`.
+    pub(crate) fn requester(
+        &self,
+        droplet: DropletId,
+        action: &str,
+        at: Timestamp,
+    ) -> Option<&Arc<Entry>> {
+        self.work_on.get(&droplet)?.iter().rev().find_map(|work| {
+            let entry = self.entry(&work.operation)?;
+            work.has_requested(action, at, entry).then_some(entry)
+        })
+    }
+
+    /// Returns the operation that has deleted a droplet, or is deleting it.
+    pub(crate) fn remover(&self, droplet: DropletId) -> Option<&Arc<Entry>> {
+        let removal = self.work_on.get(&droplet)?.iter().rfind(|work| work.deletes())?;
+        self.entry(&removal.operation)
+    }
+}
+
+impl WorkOnDroplet {
+    fn deletes(&self) -> bool {
+        match self.task {
+            Task::Add => self.result == Some(WorkResult::Failed),
+            Task::Remove => self.result != Some(WorkResult::Refused),
+            _ => false,
+        }
+    }
+
+    /// Returns true if this work causes such an action, and was running at its time.
+    fn has_requested(&self, action: &str, at: Timestamp, entry: &Entry) -> bool {
+        let is_caused = match action {
+            // A droplet is only created once, so the time does not matter.
+            "create" => return self.task == Task::Add,
+            "shutdown" | "power_off" | "destroy" => self.deletes(),
+            "reboot" => self.task == Task::Reboot,
+            "power_cycle" => self.task == Task::PowerCycle,
+            "power_on" => matches!(self.task, Task::PowerOn | Task::Recover),
+            _ => false,
+        };
+        let ended_at = self.ended_at.or(entry.end().map(|end| end.at));
+        // The times in a tag are rounded down to seconds.
+        let is_running = self.started_at <= at + Duration::from_secs(1)
+            && ended_at.is_none_or(|end| at <= end + Duration::from_secs(1));
+        is_caused && is_running
+    }
+}
+
+/// The records that have one ID.
+#[derive(Default)]
+struct OperationRecords {
+    scaling: Option<ScalingRecord>,
+    stored: Vec<WorkRecord>,
+    /// What the tags of its droplets say, while it has not ended.
+    in_progress: Vec<WorkRecord>,
+}
+
+/// Gives each scaling record to the operation that names it. Any other one stands for itself.
+fn add_scalings(operations: &mut BTreeMap<Nonce, OperationRecords>, scalings: Vec<ScalingRecord>) {
+    let mut named_by = HashMap::<Nonce, Vec<Nonce>>::new();
+    for (id, records) in operations.iter() {
+        let all = records.stored.iter().chain(&records.in_progress);
+        let named: BTreeSet<Nonce> = all.filter_map(WorkRecord::scaling_id).collect();
+        for scaling in named {
+            named_by.entry(scaling).or_default().push(id.clone());
+        }
+    }
+
+    for scaling in scalings {
+        let writer = named_by.get_mut(&scaling.id()).and_then(Vec::pop);
+        let id = writer.unwrap_or_else(|| scaling.id());
+        operations.entry(id).or_default().scaling = Some(scaling);
+    }
+}
