@@ -14,7 +14,7 @@ const JOB: Process = Process { host: CI, run: "command" };
 const INTERFACE: Process = Process { host: BASTION, run: "interface" };
 
 const HEADLINE: &str = "ci-7 is rebooting web001  1 of 2, about 6m left";
-const ROW: (u64, &str) = (300, "ci-7 has rebooted web001 (1 of 2)");
+const ROW: (u64, &str) = (100, "Rebooted web001 (1 of 2)  ci-7");
 
 fn at(second: u64) -> Timestamp {
     Timestamp::UNIX_EPOCH + Duration::from_secs(second)
@@ -42,8 +42,8 @@ fn truth() -> Truth {
         samples: (0..2000).step_by(5).map(sample).collect(),
         operations: vec![reboot],
         sequences: vec![series],
-        faults: Vec::new(),
         reboots: vec![(at(170), 1)],
+        ..Truth::default()
     }
 }
 
@@ -88,14 +88,15 @@ fn a_wrong_headline_or_status_is_found() {
 
 #[test]
 fn a_wrong_row_is_found() {
-    let cases: [(&[(u64, &str)], Law); 9] = [
+    let cases: [(&[(u64, &str)], Law); 10] = [
         (&[], Law::MissingRow),
-        (&[(100, "ci-7 is rebooting web001"), ROW], Law::OneRow),
+        (&[ROW, (101, "Rebooted web001  ci-7")], Law::OneRow),
         (&[ROW, (320, "the interrupted operation has ended")], Law::OneRow),
-        (&[(300, "web001 was rebooted")], Law::SameRow),
-        (&[(300, "DigitalOcean has rebooted web001")], Law::TrueRow),
-        (&[(300, "ci-7 failed to reboot web001")], Law::TrueRow),
-        (&[(100, "web001 was rebooted by ci-7 and is back in service")], Law::TrueRow),
+        (&[(100, "Rebooted web001")], Law::SameRow),
+        (&[(100, "Rebooted web001  DigitalOcean")], Law::TrueRow),
+        (&[(100, "failed to reboot web001  ci-7")], Law::TrueRow),
+        (&[(300, "Rebooted web001  ci-7")], Law::TrueRow),
+        (&[(100, "Rebooting web001  ci-7")], Law::SameRow),
         (&[ROW, (600, "7 → 4 droplets serving")], Law::TrueRow),
         (&[ROW, (360, "web001 failed its health check")], Law::TrueRow),
     ];

@@ -8,12 +8,14 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Droplet, DropletId, Observation};
 use dropscale::control::next::Goal;
-use dropscale::scaling::{Change, Operation, Origin, RollingTask, Selection};
-use dropscale::simulator::State;
+use dropscale::model::release::Deployment;
+use dropscale::scaling::{Change, ConfirmedRelease, Operation, Origin, RollingTask, Selection};
+use dropscale::simulator::{Flaw, State};
 use dropscale::worker::{Driver, RebootSeries, Replacement, cancelled_by};
 use futures::FutureExt;
 use jiff::Timestamp;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::machine::Program;
 use super::plan::{Errand, Job, Mishap, Plan};
@@ -80,7 +82,21 @@ impl CiJob<'_> {
             }
             Job::RunRolling => self.run_rolling(observation, clone, mishap).await,
             Job::Replace => self.replace(clone, mishap).await,
+            Job::Release => Box::pin(self.release(mishap)).await,
         }
+    }
+
+    async fn release(&self, mishap: Option<Mishap>) {
+        let id = self.stage.cloud.world().with(|world| world.add_built_image("next", Flaw::None));
+        let mut controller = self.program.controller(self.stage);
+        let seen = controller.evaluate().await.unwrap().observation;
+        let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
+        let deployment = Deployment::of(image, None, &seen, &self.stage.setup.spec).unwrap();
+        let confirmed = ConfirmedRelease { deployment, approved_snapshots: Vec::new() };
+        self.with_mishap(mishap, async |stop| {
+            controller.release(&confirmed, &|_| {}, Arc::new(|_| {}), stop).await;
+        })
+        .await;
     }
 
     async fn request(&self, change: Change, mishap: Option<Mishap>) {
@@ -144,18 +160,30 @@ impl CiJob<'_> {
 
     /// Runs one command. Its result is read from the history file later.
     async fn drive(&self, mishap: Option<Mishap>, work: impl AsyncFnOnce(&mut Driver<'_>)) {
+        let mut controller = self.program.controller(self.stage);
+        self.with_mishap(mishap, async |stop| {
+            Box::pin(work(&mut Driver::new(&mut controller, &|_| {}, Arc::new(|_| {}), stop)))
+                .await;
+        })
+        .await;
+    }
+
+    async fn with_mishap(
+        &self,
+        mishap: Option<Mishap>,
+        command: impl AsyncFnOnce(CancellationToken),
+    ) {
         let interruption = async {
             match mishap {
                 Some(Mishap::Interruption(after)) => sleep(after).await,
                 _ => pending().await,
             }
         };
-        let mut controller = self.program.controller(self.stage);
-        let command = async |stop| {
-            Box::pin(work(&mut Driver::new(&mut controller, &|_| {}, Arc::new(|_| {}), stop)))
-                .await;
-        };
-        cancelled_by(interruption, command).await;
+        let running = Box::pin(cancelled_by(interruption, |stop| command(stop)));
+        let Some(Mishap::Kill(after)) = mishap else { return running.await };
+        if timeout(after, running).await.is_err() {
+            self.truth.borrow_mut().kills.push(self.now());
+        }
     }
 
     async fn in_sequence(

@@ -8,6 +8,8 @@ use dropscale::control::journal::{self, Author, JournalWriter};
 use dropscale::control::recording::{
     Playback, RecordedPeriod, Recorder, find_incidents, record_state,
 };
+use dropscale::scaling::Nonces;
+use dropscale::simulator::SimulatedCloud;
 use dropscale::tui::RecordedPast;
 use dropscale::worker::{ClusterSetup, Controller, Handle, Setup};
 use jiff::Timestamp;
@@ -63,20 +65,34 @@ impl Program {
     }
 
     pub fn controller(&self, stage: &Stage) -> Controller {
+        self.adopt(stage.controller())
+    }
+
+    /// Makes a controller run on this machine.
+    pub fn adopt(&self, controller: Controller) -> Controller {
         let journal = Arc::clone(&self.journal);
-        stage.controller().with_host(self.process.host.into()).with_journal(Some(journal))
+        controller.with_host(self.process.host.into()).with_journal(Some(journal))
     }
 
     /// Starts the control loop of the service if `auto` is set, and otherwise that of an interface.
     pub fn start(&self, stage: &Stage, auto: bool) -> Handle {
         let cluster = ClusterSetup { auto, ..stage.setup.clone() };
+        self.start_on(stage.cloud.clone(), cluster, stage.nonces.clone())
+    }
+
+    pub fn start_on(
+        &self,
+        cloud: Arc<SimulatedCloud>,
+        cluster: ClusterSetup,
+        nonces: Nonces,
+    ) -> Handle {
         let setup = Setup {
-            focus: if auto { None } else { Some(0) },
+            focus: if cluster.auto { None } else { Some(0) },
             host: self.process.host.into(),
             journal_writer: Some(Arc::clone(&self.journal)),
-            ..Setup::new(vec![cluster], stage.nonces.clone())
+            ..Setup::new(vec![cluster], nonces)
         };
-        let handle = driving::start(stage.cloud.clone(), setup);
+        let handle = driving::start(cloud, setup);
         tokio::spawn(record_state(Arc::clone(&self.recorder), handle.state.clone()));
         handle
     }
@@ -114,6 +130,7 @@ impl Program {
             if record.who.run != self.process.run {
                 continue;
             }
+            let nonce = &nonce.to_string();
             if operations.iter().all(|operation| operation.nonce != *nonce) {
                 operations.push(Operation::new(nonce, kind, self.process, record.at));
             }

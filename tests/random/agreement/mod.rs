@@ -4,7 +4,7 @@
 //!
 //! `plan` draws a day, `run` lives through it with the programs in `machine` and `commands`, and `truth`
 //! keeps what has happened. `words` reads the outputs as a person would, and `present` and `past` hold
-//! them to each [`Law`].
+//! them to each [`Law`]. `workers` has the days of queue workers, whose removals take hours.
 
 mod breaches;
 mod commands;
@@ -15,6 +15,7 @@ mod present;
 mod run;
 mod truth;
 mod words;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -41,7 +42,7 @@ enum Law {
     SameRow,
     /// Each operation that has changed a droplet has a row on every machine.
     MissingRow,
-    /// What a row says has happened in the simulator, by that time and by that machine.
+    /// What a row says has happened in the simulator, and was started at its time by its machine.
     TrueRow,
     /// The README's promises.
     Promises,
@@ -64,9 +65,8 @@ fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
     breaches
 }
 
-fn describe_breaches(plan: &Plan) -> Option<String> {
-    let (truth, outputs) = play(plan);
-    let breaches = check(&truth, &outputs);
+fn describe_breaches(seed: u64, plan: &str, truth: &Truth, outputs: &Outputs) -> Option<String> {
+    let breaches = check(truth, outputs);
     if breaches.is_empty() {
         return None;
     }
@@ -75,12 +75,12 @@ fn describe_breaches(plan: &Plan) -> Option<String> {
     for breach in &breaches {
         *counts.entry(breach.law).or_default() += 1;
     }
-    let mut text = format!("seed {}: {counts:?}\n", plan.day.seed);
+    let mut text = format!("seed {seed}: {counts:?}\n");
     for Breach { law, text: breach } in &breaches {
         writeln!(text, "{law:?}: {breach}").unwrap();
     }
 
-    writeln!(text, "{:?}\n{:?}\n{:?}", plan.errands, plan.keys, truth.faults).unwrap();
+    writeln!(text, "{plan}\n{:?}", truth.faults).unwrap();
     for operation in &truth.operations {
         writeln!(text, "  {operation}").unwrap();
     }
@@ -94,7 +94,9 @@ fn describe_breaches(plan: &Plan) -> Option<String> {
 }
 
 fn try_seed(seed: u64) -> Option<String> {
-    describe_breaches(&Plan::draw(seed))
+    let plan = Plan::draw(seed);
+    let (truth, outputs) = if plan.has_queue_workers { workers::play(seed) } else { play(&plan) };
+    describe_breaches(seed, &format!("{:?}\n{:?}", plan.errands, plan.keys), &truth, &outputs)
 }
 
 #[test]

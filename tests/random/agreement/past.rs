@@ -19,24 +19,21 @@ const REFRESH_DELAY: Duration = Duration::from_secs(65);
 /// The load balancer's samples show a change within this time.
 const HEALTH_DELAY: Duration = Duration::from_secs(420);
 
-/// Words that only fit a droplet that gets requests.
-static SERVES: LazyLock<Regex> =
-    LazyLock::new(|| pattern("(?:is|are) (?:back in service|serving|healthy)"));
+/// An addition or a removal has its result within this time, unless it waits for jobs.
+const LONGEST_SCALING: Duration = Duration::from_mins(20);
 
-/// Words that say that something is over.
-static IS_OVER: LazyLock<Regex> =
-    LazyLock::new(|| pattern("(?:was|were|has) (?:rebooted|removed|deleted)"));
+/// The first words of a row that says that the work is over, and of one that does not.
+static IS_OVER: LazyLock<Regex> = LazyLock::new(|| pattern("^(?:Added|Removed|Rebooted) "));
+static IS_OPEN: LazyLock<Regex> = LazyLock::new(|| pattern("^(?:Started|[a-z]+ing) "));
 
 static HAS_FAILED: LazyLock<Regex> =
     LazyLock::new(|| pattern("fail|interrupted|stopped|unfinished|did not"));
 
 /// Words about a change that has not started.
 static IS_REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
-    let by_person = "cancelled|withdrawn|confirmed again";
-    pattern(&format!(
-        "{by_person}|refused|not started|^Waiting|is not removed|^Nothing was|changed nothing"
-    ))
+    pattern("cancelled|refused|not started|^Waiting|is not removed|^Nothing was|changed nothing")
 });
+
 /// Words about droplets that have been out for some time.
 static IS_OUT: LazyLock<Regex> =
     LazyLock::new(|| pattern("although (?:it was|they were) taken out"));
@@ -57,12 +54,18 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
     let mut rows_of = vec![Vec::<&Row>::new(); truth.operations.len()];
     for row in story.rows.iter().filter(|row| row.at >= truth.samples[0].at) {
         let quote = format!("{} {:?}", row.at.strftime("%T"), row.text);
-        if is_end_of_series(row, truth) || is_end_of_replacement(row, story, truth) {
+        if is_end_of_series(row, truth) {
             continue;
         }
         if IS_OUT.is_match(&row.text) {
             if !are_out(row, truth) {
                 report(Law::TrueRow, format!("{quote} names a droplet that is not out"));
+            }
+            continue;
+        }
+        if row.text.contains(" up room until ") {
+            if !row.claim.names.iter().all(|name| is_leaving(name, row, truth)) {
+                report(Law::TrueRow, format!("{quote} names a droplet that nobody removes"));
             }
             continue;
         }
@@ -107,16 +110,9 @@ fn is_end_of_series(row: &Row, truth: &Truth) -> bool {
     })
 }
 
-/// Returns true for the row in which an interface says why its replacement has stopped.
-fn is_end_of_replacement(row: &Row, story: &Story, truth: &Truth) -> bool {
-    truth.operations.iter().any(|operation| {
-        operation.verb == Some(Verb::Replace)
-            && story.own == Some(operation.process)
-            && operation.ended_at.as_second() == row.at.as_second()
-            && row.claim.counts.is_none()
-            && row.claim.host.is_none()
-            && row.claim.names.iter().any(|name| operation.has_droplet(name))
-    })
+fn is_leaving(name: &str, row: &Row, truth: &Truth) -> bool {
+    let mut removals = truth.operations.iter().filter(|it| it.verb == Some(Verb::Remove));
+    removals.any(|removal| removal.started_at <= row.at && removal.has_droplet(name))
 }
 
 fn are_out(row: &Row, truth: &Truth) -> bool {
@@ -127,6 +123,9 @@ fn are_out(row: &Row, truth: &Truth) -> bool {
 /// Returns true if the operation has changed a droplet. A recovery may be a detail of another row.
 fn needs_row(operation: &Operation, truth: &Truth) -> bool {
     let Some(verb) = operation.verb else { return false };
+    if verb == Verb::Release {
+        return operation.ending == Some(Ending::Done);
+    }
     let has_changed = |id: &u64| truth.has_happened(verb, *id, &operation.period());
     operation.ending.is_some() && operation.droplets.keys().any(has_changed)
 }
@@ -137,7 +136,11 @@ fn find_operations(row: &Row, truth: &Truth) -> Vec<usize> {
     let nearest = |name: Option<&String>| {
         let mut candidates = Vec::new();
         for (index, operation) in truth.operations.iter().enumerate() {
-            let has_verb = operation.verb.is_none_or(|own| verb.covers(own));
+            // A recovery only has a row of its own if it puts a droplet back.
+            let has_verb = match operation.verb {
+                Some(own) => verb.covers(own),
+                None => verb == Verb::PutBack && !operation.is_release_step,
+            };
             let has_droplet = name.is_none_or(|name| operation.has_droplet(name));
             let is_near = row_period(operation, verb, truth).contains(&row.at);
             if has_verb && has_droplet && is_near {
@@ -174,17 +177,12 @@ fn row_period(operation: &Operation, verb: Verb, truth: &Truth) -> Period {
     start - PRECISION..=operation.given_up_at.unwrap_or(operation.ended_at) + delay
 }
 
-/// Returns the seconds between a row and an operation. The next one can start in the second of an end.
+/// Returns the seconds between a row and the start of an operation, which includes taking the lock.
 fn distance(row: &Row, operation: &Operation) -> i64 {
     let second = row.at.as_second();
-    let end = operation.given_up_at.unwrap_or(operation.ended_at).as_second();
-    if row.text.contains(" has ")
-        && row.claim.counts.is_none()
-        && row.text.starts_with(operation.process.host)
-    {
-        return (second - end).abs();
-    }
-    (operation.started_at.as_second() - second).max(second - end + 1).max(0)
+    (operation.started_at.as_second() - second)
+        .max(second - operation.under_way_at.as_second())
+        .max(0)
 }
 
 type Problem = (Law, &'static str);
@@ -215,28 +213,42 @@ fn check_row(
     {
         return Err((Law::TrueRow, "has the wrong number of droplets for"));
     }
+    if operation.verb == Some(Verb::Release) {
+        return Ok(());
+    }
     if row.claim.names.is_empty() && !operation.droplets.is_empty() {
         return Err((Law::SameRow, "lacks the droplet of"));
     }
     check_result(row, operation, truth)
 }
 
-/// Checks the words that stand beside the time. What follows a gap is a detail, such as the result.
+/// Checks that a row has the time of the start, and the tense of the end of the day.
 fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
-    let words = row.text.split("  ").next().unwrap();
-    let until_then = operation.started_at - PRECISION..=row.at + PRECISION;
-    for (id, name) in operation.droplets.iter().filter(|(_, name)| words.contains(*name)) {
-        let has_left = operation.verb.is_some_and(|verb| matches!(verb, Verb::Reboot | Verb::Run));
-        let is_back = !has_left || truth.has_happened(Verb::PutBack, *id, &until_then);
-        let serves = truth.states(name, &(row.at..=row.at)).iter().any(|it| it.is_attached);
-        if SERVES.is_match(words) && !(serves && is_back) {
-            return Err((Law::TrueRow, "says too early that the droplet serves after"));
-        }
-        if let Some(verb) = IS_OVER.find(words).and_then(|found| Verb::find(found.as_str()))
-            && !truth.has_happened(verb, *id, &until_then)
-        {
-            return Err((Law::TrueRow, "says too early, or wrongly, that it is over:"));
-        }
+    let Some(verb) = operation.verb else { return Ok(()) };
+    if row.at > operation.under_way_at + PRECISION && !operation.droplets.is_empty() {
+        return Err((Law::TrueRow, "is later than the start of"));
+    }
+
+    let words = row.text.split(": ").next().unwrap();
+    let until_end = operation.started_at - PRECISION..=truth.end_of_day();
+    let mut named = operation.droplets.iter().filter(|(_, name)| words.contains(*name));
+    if IS_OVER.is_match(words) && named.any(|(id, _)| !truth.has_happened(verb, *id, &until_end)) {
+        return Err((Law::TrueRow, "wrongly says that it is over:"));
+    }
+
+    let long_ago = operation.started_at - PRECISION..=truth.end_of_day() - LONGEST_SCALING;
+    let has_long_ended = !long_ago.is_empty()
+        && operation.ending == Some(Ending::Done)
+        && operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &long_ago));
+    // A process that is killed cannot write a result, and neither can an addition whose clone is removed.
+    let is_cut_short = truth.operations.iter().any(|other| {
+        let takes_clone = other.verb == Some(Verb::Remove) || other.is_release_step;
+        let is_early = other.started_at < operation.started_at + LONGEST_SCALING;
+        (other.ending == Some(Ending::Killed) || (verb == Verb::Add && takes_clone && is_early))
+            && other.droplets.keys().any(|id| operation.droplets.contains_key(id))
+    });
+    if IS_OPEN.is_match(words) && has_long_ended && !is_cut_short {
+        return Err((Law::SameRow, "lacks the result of"));
     }
     Ok(())
 }
@@ -257,6 +269,8 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
         .droplets
         .keys()
         .all(|id| truth.has_happened(verb, *id, &period) || was_outside(id));
+    // A queue worker is deleted after its operation, and the row's tense says whether that has happened.
+    let has_worked = has_worked || (verb == Verb::Remove && truth.has_queue_workers);
 
     // Only the check of the droplet follows these steps, and nobody has to wait for it.
     let is_single_step = matches!(verb, Verb::PutBack | Verb::TakeOut);
@@ -293,20 +307,12 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
         }
         return Err((Law::TrueRow, "reports a change that has not happened"));
     }
-    // Putting back what a failed reboot or command has left outside is an operation of its own.
-    let has_left_out = |operation: &Operation| {
-        matches!(operation.verb, Some(Verb::Reboot | Verb::Run))
-            && operation.ending == Some(Ending::Failed)
-            && operation.ended_at <= row.at + PRECISION
-            && claim.names.iter().any(|name| operation.has_droplet(name))
-    };
-    if row.text.starts_with("recover ") && truth.operations.iter().any(has_left_out) {
-        return Ok(());
-    }
     if IS_BOOKKEEPING.is_match(&row.text) {
         return Err((Law::OneRow, "is a detail of an operation's row"));
     }
-    if !claim.names.is_empty() {
+    let is_of_outdated_base = claim.names == ["web-base"]
+        && truth.release_period().is_some_and(|release| *release.start() <= row.at + PRECISION);
+    if !claim.names.is_empty() && !is_of_outdated_base {
         return Err((Law::TrueRow, "is about a droplet to which nothing else has happened"));
     }
     Ok(())

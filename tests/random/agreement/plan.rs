@@ -34,12 +34,15 @@ pub enum Job {
     RebootAll,
     RunRolling,
     Replace,
+    Release,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mishap {
     /// Ctrl-C, this long after the start of the job's last command.
     Interruption(Duration),
+    /// `kill -9`, at such a time.
+    Kill(Duration),
     /// A new clone never serves, a droplet does not come back from its reboot, or the command fails on it.
     BrokenDroplet,
 }
@@ -66,6 +69,8 @@ pub struct KeyPress {
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub day: Day,
+    /// Such a day has a plan of its own.
+    pub has_queue_workers: bool,
     pub service_host: &'static str,
     pub laptop_opens_at: Duration,
     pub errands: Vec<Errand>,
@@ -88,6 +93,7 @@ impl Plan {
         };
         Self {
             day,
+            has_queue_workers: false,
             service_host: SERVER,
             laptop_opens_at: MINUTE,
             errands: Vec::new(),
@@ -110,13 +116,24 @@ impl Plan {
             ..calm.day
         };
 
-        Self {
+        let mut plan = Self {
+            has_queue_workers: false,
             day: day.with_ramp(rises_at, 4, rise).with_ramp(falls_at, 4, -rise),
             service_host: rng.choice([SERVER, BASTION]).unwrap(),
             laptop_opens_at: Duration::from_secs(rng.u64(60..1500)),
             errands: (0..6).map(|_| draw_errand(&mut rng)).collect(),
             keys: draw_keys(&mut rng),
+        };
+
+        plan.has_queue_workers = rng.u8(..6) == 0;
+        if rng.u8(..4) == 0 {
+            plan.errands[rng.usize(..2)].job = Job::Release;
         }
+        if rng.u8(..3) == 0 {
+            let after = Duration::from_secs(rng.u64(5..200));
+            plan.errands[rng.usize(..3)].mishap = Some(Mishap::Kill(after));
+        }
+        plan
     }
 
     /// Returns the time after which no command starts.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::plan::CI;
 use super::run::{Glance, Outputs};
 use super::truth::{Operation, Period, Truth, overlaps};
 use super::words::{self, Claim, Verb, names};
@@ -18,6 +19,8 @@ const REFRESH_DELAY: Duration = Duration::from_secs(65);
 /// and the alert take their time too.
 const LONGEST_SILENCE: Duration = Duration::from_mins(20);
 
+const AFTER_KILL: Duration = Duration::from_mins(10);
+
 /// The statuses of a droplet that nobody works on.
 const IDLE_STATUSES: [&str; 3] = ["unhealthy", "off", "detached"];
 
@@ -32,7 +35,10 @@ pub fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
         };
 
         for operation in truth.operations.iter().filter(|it| covers(it, &known_period(glance))) {
-            if has_lost_its_droplets(operation, glance, truth) {
+            // The headline of a release is about the release as a whole, which `rollouts` checks.
+            let is_of_release = operation.verb.is_none_or(|verb| verb == Verb::Release)
+                && truth.release_period().is_some_and(|it| it.contains(&operation.started_at));
+            if is_of_release || has_lost_its_droplets(operation, glance, truth) {
                 continue;
             }
             if let Err(lack) = check_headline(glance, operation, truth) {
@@ -150,7 +156,10 @@ fn find_invented_work<'a>(glance: &'a Glance, truth: &Truth) -> Option<&'a str> 
         let is_sequence = truth.sequences.iter().any(|it| {
             it.process.host == host && it.verb.covers(verb) && overlaps(&it.period, &period)
         });
-        !is_operation && !is_sequence
+        // Nobody can tell a killed process from a slow one until its lock and its reservation expire.
+        let was_killed =
+            host == CI && truth.kills.iter().any(|at| overlaps(&(*at..=*at + AFTER_KILL), &period));
+        !is_operation && !is_sequence && !was_killed
     })
 }
 
@@ -164,7 +173,7 @@ fn check_alerts(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
         }
     }
 
-    let end_of_day = outputs.glances.last().unwrap().at;
+    let Some(end_of_day) = outputs.glances.last().map(|glance| glance.at) else { return breaches };
     for fault in truth.faults.iter().filter(|fault| fault.at + LONGEST_SILENCE < end_of_day) {
         let samples = truth.during(&(fault.at + MINUTE * 2..=fault.at + LONGEST_SILENCE));
         let has_lasted = samples.iter().all(|sample| {

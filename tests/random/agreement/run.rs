@@ -8,9 +8,10 @@ use std::time::Duration;
 use crossterm::event::KeyCode;
 use dropscale::app::commands::outputs::CommandOutputs;
 use dropscale::app::service::NotificationFeed;
+use dropscale::simulator::SimulatedCloud;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
-use dropscale::worker::{AppState, Command, Handle};
+use dropscale::worker::{AppState, ClusterSetup, Command, Handle};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
@@ -132,8 +133,8 @@ async fn watch(
     outputs.stories.extend(interfaces.iter_mut().map(Interface::read_events));
     let programs: Vec<&Program> =
         [ci, &service].into_iter().chain(interfaces.iter().map(|it| &it.program)).collect();
-    outputs.stories.extend(run_history(stage, &programs).await);
-    complete(&mut truth.borrow_mut(), stage, &programs);
+    outputs.stories.extend(run_history(&stage.cloud, &stage.setup, &programs).await);
+    complete(&mut truth.borrow_mut(), &stage.cloud, &programs);
     pending::<()>().await;
 }
 
@@ -166,7 +167,11 @@ async fn run_status(stage: &Stage) -> Glance {
 }
 
 /// Runs `history` once on each machine.
-async fn run_history(stage: &Stage, programs: &[&Program]) -> Vec<Story> {
+pub async fn run_history(
+    cloud: &Arc<SimulatedCloud>,
+    setup: &ClusterSetup,
+    programs: &[&Program],
+) -> Vec<Story> {
     let mut stories = Vec::<Story>::new();
     for program in programs {
         program.flush();
@@ -174,7 +179,7 @@ async fn run_history(stage: &Stage, programs: &[&Program]) -> Vec<Story> {
     for program in programs {
         let title = format!("history on {}", program.process.host);
         if stories.iter().all(|story| story.title != title) {
-            let table = CommandOutputs::history(&stage.cloud, &stage.setup, program.folder());
+            let table = CommandOutputs::history(cloud, setup, program.folder());
             let rows = words::history_rows(&Box::pin(table).await.unwrap());
             stories.push(Story { title, own: None, rows });
         }
@@ -183,11 +188,12 @@ async fn run_history(stage: &Stage, programs: &[&Program]) -> Vec<Story> {
 }
 
 /// Adds what is only read at the end of the day.
-fn complete(truth: &mut Truth, stage: &Stage, programs: &[&Program]) {
+pub fn complete(truth: &mut Truth, cloud: &SimulatedCloud, programs: &[&Program]) {
     truth.operations = programs.iter().flat_map(|program| program.operations()).collect();
     truth.operations.sort_by_key(|operation| operation.started_at);
+    truth.end_killed_operations();
     truth.find_given_up_additions();
-    stage.cloud.world().with(|world| {
+    cloud.world().with(|world| {
         for action in world.all_actions().filter(|action| action.kind == "reboot") {
             let at = Timestamp::from_millisecond(action.started_at_ms).unwrap();
             truth.reboots.push((at, action.droplet));
@@ -290,15 +296,24 @@ impl<'a> Interface<'a> {
     }
 
     fn read_events(&mut self) -> Story {
-        let now = now(self.stage);
-        self.screen.app.set_past(self.program.read_past(&self.control_loop, now));
         self.draw();
-        self.screen.keys("e");
-        self.screen.resize(SIZE_FOR_EVENTS.0, SIZE_FOR_EVENTS.1);
-
-        let process = self.program.process;
-        let mut rows = words::event_rows(&self.screen.text(), now);
-        rows.reverse();
-        Story { title: format!("Events on {}", process.host), own: Some(process), rows }
+        read_events(&mut self.screen, &self.program, &self.control_loop, now(self.stage))
     }
+}
+
+pub fn read_events(
+    screen: &mut Screen,
+    program: &Program,
+    control_loop: &Handle,
+    now: Timestamp,
+) -> Story {
+    screen.app.set_past(program.read_past(control_loop, now));
+    screen.draw();
+    screen.keys("e");
+    screen.resize(SIZE_FOR_EVENTS.0, SIZE_FOR_EVENTS.1);
+
+    let process = program.process;
+    let mut rows = words::event_rows(&screen.text(), now);
+    rows.reverse();
+    Story { title: format!("Events on {}", process.host), own: Some(process), rows }
 }

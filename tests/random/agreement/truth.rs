@@ -8,6 +8,7 @@ use std::time::Duration;
 use dropscale::simulator::{State, World};
 use jiff::Timestamp;
 
+use super::plan::CI;
 use super::words::Verb;
 
 /// How often the simulator's droplets are noted.
@@ -32,13 +33,15 @@ pub enum Ending {
     Refused,
     /// The operation has failed, or was interrupted.
     Failed,
+    Killed,
 }
 
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub nonce: String,
-    /// `None` for a recovery, which does whatever another operation has left.
+    /// `None` for a recovery or a step of a release, which continue another operation.
     pub verb: Option<Verb>,
+    pub is_release_step: bool,
     pub process: Process,
     pub droplets: BTreeMap<u64, String>,
     pub started_at: Timestamp,
@@ -55,6 +58,7 @@ impl Operation {
         Self {
             nonce: nonce.to_owned(),
             verb: Verb::of_key(kind),
+            is_release_step: kind == "replace",
             process,
             droplets: BTreeMap::new(),
             started_at,
@@ -154,12 +158,15 @@ pub struct Fault {
 
 #[derive(Debug, Default)]
 pub struct Truth {
+    pub has_queue_workers: bool,
     pub samples: Vec<Sample>,
     pub operations: Vec<Operation>,
     pub sequences: Vec<Sequence>,
     pub faults: Vec<Fault>,
     /// When the simulator has rebooted which droplet.
     pub reboots: Vec<(Timestamp, u64)>,
+    /// When the CI job was killed.
+    pub kills: Vec<Timestamp>,
 }
 
 impl Truth {
@@ -181,6 +188,30 @@ impl Truth {
         self.faults.iter().any(|fault| fault.name == name && fault.at <= at)
     }
 
+    /// Ends the operations that a kill has cut off. Nobody has planned what happens to their droplets next.
+    pub fn end_killed_operations(&mut self) {
+        for operation in self.operations.iter_mut().filter(|it| it.ending.is_none()) {
+            let kill = self.kills.iter().find(|at| **at >= operation.started_at);
+            let Some(&at) = kill.filter(|_| operation.process.host == CI) else { continue };
+            operation.ended_at = at;
+            operation.ending = Some(Ending::Killed);
+            for (&droplet, name) in &operation.droplets {
+                self.faults.push(Fault { droplet, name: name.clone(), at });
+            }
+        }
+    }
+
+    pub fn end_of_day(&self) -> Timestamp {
+        self.samples.last().unwrap().at
+    }
+
+    /// Returns the time from the start of a release to its last step.
+    pub fn release_period(&self) -> Option<Period> {
+        let start = self.operations.iter().find(|it| it.verb == Some(Verb::Release))?;
+        let last_step = self.operations.iter().rfind(|it| it.is_release_step).unwrap_or(start);
+        Some(start.started_at..=last_step.ended_at)
+    }
+
     /// Notes for each addition whether a recovery has deleted one of its clones before anybody has removed it.
     pub fn find_given_up_additions(&mut self) {
         for index in 0..self.operations.len() {
@@ -192,7 +223,7 @@ impl Truth {
                     it.verb == Some(Verb::Remove)
                         || self.has_happened(Verb::Remove, *id, &it.period())
                 })?;
-                end.verb.is_none().then_some(end.ended_at)
+                (end.verb.is_none() && !end.is_release_step).then_some(end.ended_at)
             };
             if addition.verb == Some(Verb::Add) {
                 self.operations[index].given_up_at =

@@ -18,17 +18,22 @@ pub enum Verb {
     Reboot,
     Run,
     Replace,
+    Release,
 }
 
 /// The first one that matches counts, because a row about a reboot may also say that the droplet is
 /// back.
-const STEMS: [(Verb, &str); 8] = [
+const STEMS: [(Verb, &str); 9] = [
+    (Verb::Release, r"releas(?:ed|ing|e) next|^release\b|^deploy"),
     (Verb::Reboot, "reboot"),
     (Verb::Run, r"\bcommand\b|^run\b"),
     (Verb::Replace, "replac"),
     (Verb::PowerOn, r"power\w*[-_ ](?:\S+ )?on\b|\bis on\b"),
     (Verb::TakeOut, r"\b(?:tak\w+|took) (?:\S+ ){0,2}out\b|no longer gets requests|^detach"),
-    (Verb::PutBack, r"\bput\w* (?:\S+ ){0,2}back\b|(?:load balancer|gets requests) again|^attach"),
+    (
+        Verb::PutBack,
+        r"\bput\w* (?:\S+ ){0,2}back\b|(?:load balancer|gets requests) again|^attach|^recover",
+    ),
     (Verb::Remove, r"remov|delet|left the cluster|scal\w+[- ]down|^down\b"),
     (Verb::Add, r"\badd(?:s|ed|ing)?\b|joined the cluster|(?:is|are) serving|scal\w+[- ]up|^up\b"),
 ];
@@ -61,7 +66,7 @@ impl Verb {
     /// Reads the kind of an operation in the history file.
     pub fn of_key(key: &str) -> Option<Self> {
         match key {
-            "recover" => None,
+            "recover" | "replace" => None,
             key => Some(Self::find(key).unwrap_or_else(|| panic!("{key} has no verb"))),
         }
     }
@@ -218,7 +223,7 @@ fn different_wordings_of_one_operation_are_read_alike() {
         (Verb::Reboot, ["ci-7 is rebooting web003", "web003 was rebooted and is back (ci-7)"]),
         (Verb::TakeOut, ["ci-7 is taking web003 out", "ci-7 took web003 out"]),
         (Verb::PutBack, ["ci-7 is putting web003 back", "web003 was put back by ci-7"]),
-        (Verb::Add, ["ci-7 is adding web003", "ci-7 adds web003 (3 → 4): web001 failed"]),
+        (Verb::Add, ["ci-7 is adding web003", "Added web003 (3 → 4): web001 failed  ci-7"]),
     ];
     for (verb, texts) in cases {
         for claim in texts.map(Claim::read) {
