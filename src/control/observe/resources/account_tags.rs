@@ -39,6 +39,8 @@ pub struct AccountTags {
     work: Arc<[WorkRecord]>,
     /// The work records of additions and removals, the newest last.
     scaling_work: Arc<[WorkRecord]>,
+    /// Whether the base droplet has shown work that was never seen running, so that more may be missing.
+    has_missed_work: bool,
     /// How often the result of each recent scaling is still looked for. `None` before the first refresh.
     awaited_results: Option<BTreeMap<Nonce, u8>>,
     /// The last scaling whose record was looked for, and whether it was still running.
@@ -89,7 +91,7 @@ impl AccountTags {
         Ok(())
     }
 
-    /// Reads the tags again if they lack a record or a result of a recent scaling, and adds the results to
+    /// Reads the tags again if they lack a record or a result of recent work, and adds the results to
     /// the observation. Skips the request if the tags were already read since `refresh_start`.
     pub async fn catch_up(
         &mut self,
@@ -102,8 +104,10 @@ impl AccountTags {
         let lacks_record = self.search_record(observation);
         let lacks_result = self.search_results(observation);
         let was_just_read = self.tried_at.is_some_and(|at| at >= refresh_start);
-        if (lacks_record || lacks_result) && !was_just_read {
+        let lacks_work = std::mem::take(&mut self.has_missed_work);
+        if (lacks_record || lacks_result || lacks_work) && !was_just_read {
             self.try_read(cloud, spec).await;
+            observation.work_records = Arc::clone(&self.work);
             observation.scaling_work = Arc::clone(&self.scaling_work);
         }
     }
@@ -174,6 +178,7 @@ impl AccountTags {
         let has_missed_work = news.iter().any(|record| record.end.is_some() && was_unknown(record));
         let all = self.with_known_work(news, cloud);
         if has_missed_work && all != self.work {
+            self.has_missed_work = true;
             self.expire();
         }
         self.work = all;
