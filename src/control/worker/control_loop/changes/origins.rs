@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{Member, Nonce, Observation, Task, Work, WorkRecord, WorkResult};
+use crate::model::cluster::{Member, Nonce, Observation, Role, Task, Work, WorkRecord, WorkResult};
 use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
 
 /// Remembers where each finding came from, because its droplet no longer says that when it ends.
@@ -85,6 +85,11 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
             let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
             let has_left_it_out = !is_done && record.task != Task::Attach;
             (record.task == Task::Detach || has_left_it_out).then(|| record.nonce.clone())
+        }
+        // The base droplet gets no tag when it is taken out.
+        FindingKind::Detached if member?.role == Role::Base => {
+            let record = observation.last_work_on(member?)?;
+            (record.task == Task::Detach).then(|| record.nonce.clone())
         }
         FindingKind::Paused { .. } => {
             setting(Task::Pause, observation.pauses.last()?.until, observation)
