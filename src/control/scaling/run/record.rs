@@ -63,10 +63,12 @@ impl Run {
             return;
         };
 
+        // A recovery can precede a step of a series, but is not that step.
+        let position = if task == Task::Recover { None } else { self.steering.position.clone() };
         let record = WorkRecord {
             droplets,
             name: first.droplet.name.clone(),
-            position: self.steering.position.clone(),
+            position,
             ..WorkRecord::new(self.cloud.clock().now(), self.nonce.clone(), task, &self.host)
         };
         let started = self.started_work.get_or_init(|| StartedWork {
