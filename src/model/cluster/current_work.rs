@@ -134,9 +134,19 @@ impl CurrentWork<'_> {
     }
 
     pub fn is_release_step(&self, observation: &Observation) -> bool {
-        observation.releasing.is_some()
-            && matches!(self.kind, WorkKind::Task(Task::Add | Task::Remove))
-            && self.droplets.iter().any(|member| observation.is_moved_by_release(member))
+        if observation.releasing.is_none() {
+            return false;
+        }
+        let mut droplets = self.droplets.iter();
+        match self.kind {
+            WorkKind::Task(Task::Add) => droplets.any(|it| observation.is_moved_by_release(it)),
+            // A person or autoscaling can remove a clone that the release has already replaced.
+            WorkKind::Task(Task::Remove) => {
+                let release = observation.release_record().map(|record| record.operation());
+                droplets.any(|member| observation.unfinished_operation(member) == release)
+            }
+            _ => false,
+        }
     }
 
     fn is_between_steps(&self) -> bool {
