@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use regex::Regex;
 
+use super::plan::BASTION;
 use super::run::Story;
 use super::truth::{Ending, Operation, Period, Truth};
 use super::words::{Row, Verb, pattern};
@@ -60,6 +61,12 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
         if IS_OUT.is_match(&row.text) {
             if !are_out(row, truth) {
                 report(Law::TrueRow, format!("{quote} names a droplet that is not out"));
+            }
+            continue;
+        }
+        if row.text.starts_with("A change was withdrawn") {
+            if story.own.is_none_or(|own| own.host != BASTION) {
+                report(Law::TrueRow, format!("{quote} is about the keys of another interface"));
             }
             continue;
         }
@@ -310,9 +317,9 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
     if IS_BOOKKEEPING.is_match(&row.text) {
         return Err((Law::OneRow, "is a detail of an operation's row"));
     }
-    let is_of_outdated_base = claim.names == ["web-base"]
+    let is_outdated = (claim.names == ["web-base"] || row.text.contains(" another version "))
         && truth.release_period().is_some_and(|release| *release.start() <= row.at + PRECISION);
-    if !claim.names.is_empty() && !is_of_outdated_base {
+    if !claim.names.is_empty() && !is_outdated {
         return Err((Law::TrueRow, "is about a droplet to which nothing else has happened"));
     }
     Ok(())

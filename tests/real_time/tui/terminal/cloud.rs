@@ -333,7 +333,7 @@ mod nightly {
             let confirmed_at = Instant::now();
             pty.wait_for("the requests", |_| cloud.api.droplets().len() == total);
             println!("{total} droplets exist after {:.1?}", confirmed_at.elapsed());
-            assert!(!pty.text().contains("is serving"), "it has waited for the first ones");
+            assert!(!pty.text().contains("Added "), "it has waited for the first ones");
             pty.let_pass(Duration::from_secs(20).saturating_sub(confirmed_at.elapsed()));
         }
         pty.expect(" 7 serving ");
