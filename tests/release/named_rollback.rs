@@ -46,7 +46,7 @@ async fn a_version_on_trial_or_in_use_is_rolled_back_once() {
         bench.deploy(version).await.succeeds();
     }
     bench.start("built").await;
-    bench.run(Change::Replace).await;
+    bench.run(Change::ReleaseStep).await;
 
     for (version, previous) in [("built", "b"), ("b", "a")] {
         bench.rolls_back(version).await;

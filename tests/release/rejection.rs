@@ -127,7 +127,7 @@ async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
 async fn a_failed_renewal_rejects_no_version() {
     let bench = cluster(1, "");
     bench.start("web-snapshot --renew").await;
-    bench.run(Change::Replace).await;
+    bench.run(Change::ReleaseStep).await;
     bench.by_hand("web002", |world, id| world.set_unhealthy(id, true));
     let said = bench.deploy("web-snapshot --renew").await.fails().said;
     assert!(!said.to_lowercase().contains("reject") && !said.contains("rolled back"), "{said}");
@@ -156,7 +156,7 @@ async fn fewer_requests_do_not_clear_a_suspicion() {
         answer(&bench, 200.0, |_, _| 0.0);
         sleep(MINUTE * 3).await;
         bench.start("a").await;
-        bench.run(Change::Replace).await;
+        bench.run(Change::ReleaseStep).await;
         let errors = |image: &str, _: &_| if image == "a" { 0.1 } else { 0.0 };
         answer(&bench, 200.0, errors);
         sleep(MINUTE / 3).await;

@@ -77,7 +77,7 @@ async fn the_old_clones_stay_if_a_new_one_does_not_work() {
     let bench = cluster(2, "");
     let before = ids(&bench);
     bench.start(RENEW).await;
-    bench.run(Change::Replace).await;
+    bench.run(Change::ReleaseStep).await;
     bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
     bench
         .deploy(RENEW)

@@ -63,7 +63,7 @@ async fn a_rollback_ends_and_the_clone_is_deleted_later() {
 async fn a_broken_canary_is_rejected_and_removed() {
     let bench = cluster(2, "");
     bench.start("bad").await;
-    bench.run(Change::Replace).await;
+    bench.run(Change::ReleaseStep).await;
     bench.fail_to_remove(2).await;
     bench.deploy("bad").await.fails();
     assert_eq!(bench.served_versions(), [OLD]);

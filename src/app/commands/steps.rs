@@ -242,7 +242,7 @@ fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseSt
 /// Returns true for phases not worth printing: the lock, cleanup, and the tag writes of a release
 /// or a rolling command.
 fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -> bool {
-    let is_step = matches!(state.kind, Kind::Replace | Kind::RollBack | Kind::Roll);
+    let is_step = matches!(state.kind, Kind::ReleaseStep | Kind::RollBack | Kind::Roll);
     matches!(phase, Phase::Lock | Phase::Cleanup)
         || state.kind == Kind::Deploy
         || (is_step && clone.name.is_none())

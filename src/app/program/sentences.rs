@@ -35,7 +35,7 @@ const KINDS: [(Kind, &[u64]); 13] = [
     (Kind::Reboot, &[1]),
     (Kind::PowerCycle, &[1]),
     (Kind::Deploy, &[0]),
-    (Kind::Replace, &[1, 3]),
+    (Kind::ReleaseStep, &[1, 3]),
     (Kind::Roll, &[1, 3]),
     (Kind::Limit, &[0]),
 ];

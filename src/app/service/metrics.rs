@@ -167,7 +167,7 @@ const COUNTED_KINDS: [Kind; 10] = [
     Kind::Attach,
     Kind::PowerOn,
     Kind::Deploy,
-    Kind::Replace,
+    Kind::ReleaseStep,
     Kind::Limit,
     Kind::Roll,
 ];

@@ -77,7 +77,7 @@ fn operation_for(step: &StepAction, observation: &Observation) -> Operation {
     {
         return operation;
     }
-    Operation::requested(Change::Replace)
+    Operation::requested(Change::ReleaseStep)
 }
 
 /// Returns true for steps that need no announcement, because their result says enough.

@@ -35,7 +35,7 @@ pub enum Kind {
     /// A `Deploy` that waits to start a rollback, or was cancelled before it could.
     StartRollback,
     /// A step of a release.
-    Replace,
+    ReleaseStep,
     /// A step of a release after the new version has failed.
     RollBack,
     /// Runs a command on droplets while they get no requests.
@@ -76,7 +76,7 @@ impl Kind {
         Self::Reboot,
         Self::PowerCycle,
         Self::Deploy,
-        Self::Replace,
+        Self::ReleaseStep,
         Self::Roll,
         Self::Limit,
         Self::Pause,
@@ -96,7 +96,7 @@ impl Kind {
             Self::Reboot => "reboot",
             Self::PowerCycle => "power_cycle",
             Self::Deploy | Self::StartRollback => "deploy",
-            Self::Replace | Self::RollBack => "replace",
+            Self::ReleaseStep | Self::RollBack => "replace",
             Self::Roll => "run",
             Self::Limit | Self::ForgetLimit => "limits",
             Self::Pause => "pause",
@@ -116,7 +116,7 @@ impl Kind {
             Self::Preempted => Self::Up,
             Self::StartDraining | Self::RemoveIdle | Self::Deletion => Self::Down,
             Self::StartRollback => Self::Deploy,
-            Self::RollBack => Self::Replace,
+            Self::RollBack => Self::ReleaseStep,
             Self::ForgetLimit => Self::Limit,
             whole => whole,
         }
@@ -129,12 +129,12 @@ impl Kind {
 
     /// Returns true for a step of a release, in either direction.
     pub(crate) fn is_release_step(self) -> bool {
-        self.whole() == Self::Replace
+        self.whole() == Self::ReleaseStep
     }
 
     /// Returns true for the start and the steps of a release.
     pub(crate) fn is_of_release(self) -> bool {
-        matches!(self.whole(), Self::Deploy | Self::Replace)
+        matches!(self.whole(), Self::Deploy | Self::ReleaseStep)
     }
 
     /// Returns true for the start and the end of a pause, which can run beside any other operation.
@@ -156,7 +156,7 @@ impl Kind {
     pub(crate) fn is_scaling(self) -> bool {
         matches!(
             self.whole(),
-            Self::Up | Self::Down | Self::Replacement | Self::Recover | Self::Replace
+            Self::Up | Self::Down | Self::Replacement | Self::Recover | Self::ReleaseStep
         )
     }
 
@@ -175,7 +175,7 @@ impl Kind {
             | Self::PowerCycle
             | Self::Deploy
             | Self::StartRollback
-            | Self::Replace
+            | Self::ReleaseStep
             | Self::Roll
             | Self::Limit
             | Self::ForgetLimit
@@ -202,7 +202,7 @@ impl Kind {
             Self::Reboot | Self::PowerCycle => &[Lock, Detach, Drain, Boot, Attach, Health],
             Self::Roll => &[Lock, Detach, Drain, Command, Attach, Health],
             Self::Limit | Self::ForgetLimit | Self::Pause | Self::Resume => &[Cleanup],
-            Self::RemoveIdle | Self::Recover | Self::Replace | Self::RollBack => &[],
+            Self::RemoveIdle | Self::Recover | Self::ReleaseStep | Self::RollBack => &[],
         }
     }
 
@@ -221,7 +221,7 @@ impl Kind {
             Self::PowerCycle => POWER_CYCLE,
             Self::Deploy => DEPLOY,
             Self::StartRollback => Words { name: "Rollback", ..DEPLOY },
-            Self::Replace | Self::RollBack => REPLACE,
+            Self::ReleaseStep | Self::RollBack => RELEASE_STEP,
             Self::Roll => ROLL,
             Self::Limit => LIMIT,
             Self::ForgetLimit => FORGET_LIMIT,
@@ -327,7 +327,7 @@ const DEPLOY: Words = Words {
     questions: ["Release it?"; 2],
 };
 
-const REPLACE: Words = Words {
+const RELEASE_STEP: Words = Words {
     name: "Release step",
     activity: "Releasing a new version",
     title: "Continue the release",

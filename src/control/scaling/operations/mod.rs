@@ -64,7 +64,7 @@ pub enum Change {
     /// Starts a release, or rolls it back.
     Deploy(Deployment),
     /// Makes the next step of the running release.
-    Replace,
+    ReleaseStep,
     /// Runs a task on droplets while they are outside the load balancer.
     Roll(RollingTask),
     /// Sets limits for a while, or ends them.
@@ -143,7 +143,7 @@ impl Change {
             Self::Reboot(_, RebootMethod::PowerCycle) => Kind::PowerCycle,
             Self::RebootInSeries(id, method) => Self::Reboot(*id, *method).kind(),
             Self::Deploy(_) => Kind::Deploy,
-            Self::Replace => Kind::Replace,
+            Self::ReleaseStep => Kind::ReleaseStep,
             Self::Roll(_) => Kind::Roll,
             Self::Limit(_) => Kind::Limit,
             Self::ForgetLimit => Kind::ForgetLimit,
@@ -201,7 +201,7 @@ impl Change {
             Self::Reboot(id, method) => reboot::plan(*id, *method, context),
             Self::RebootInSeries(id, method) => reboot::plan_rolling(*id, *method, context),
             Self::Deploy(deployment) => deploy::plan(deployment, context),
-            Self::Replace => replace::plan(context),
+            Self::ReleaseStep => replace::plan(context),
             Self::Roll(task) => roll::plan(task, context),
             Self::Limit(limits) => limit::plan(*limits, context),
             Self::ForgetLimit => forget::plan(context),
@@ -313,7 +313,7 @@ impl Operation {
                 RunOptions { reads: Reads::HealthIfPossible, ..usual }
             }
             Change::Deploy(_) => RunOptions { is_planned: true, reads: Reads::Release, ..usual },
-            Change::Replace => RunOptions {
+            Change::ReleaseStep => RunOptions {
                 is_planned: true,
                 reads: Reads::Verdict,
                 pace: Pace::Spread,
@@ -340,7 +340,7 @@ impl Run {
                 self.reboot(method, HealthResults::Proof).boxed().await
             }
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
-            Change::Replace => self.make_release_step().await,
+            Change::ReleaseStep => self.make_release_step().await,
             Change::Roll(ref task) => self.roll(task).await,
             Change::Limit(limits) => self.limit(limits).await,
             Change::ForgetLimit => self.forget_limit().await,

@@ -380,7 +380,9 @@ impl<'a> Stage<'a> {
         let is_live = |tag: &&String| Lock::parse("web", tag).is_some_and(|it| !it.is_expired(now));
         let base = world.droplets().next().unwrap();
         let is_service_releasing = self.service.as_ref().is_some_and(|service| {
-            service.state.borrow().clusters[0].running().is_some_and(|it| it.kind == Kind::Replace)
+            service.state.borrow().clusters[0]
+                .running()
+                .is_some_and(|it| it.kind == Kind::ReleaseStep)
         });
         if self.waits.borrow().is_empty() {
             self.note("the wait starts");
