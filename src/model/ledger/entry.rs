@@ -59,7 +59,7 @@ impl Entry {
         }
     }
 
-    /// Returns `None` if only the tags of droplets name the operation, which say too little about it.
+    /// Returns `None` if the records say too little about the operation.
     pub(super) fn of_work(id: Nonce, records: OperationRecords, has_lock: bool) -> Option<Self> {
         let start = match &records.scaling {
             Some(scaling) => WorkRecord::of_scaling(scaling, id.clone()),
@@ -71,6 +71,13 @@ impl Entry {
         } else {
             (start.clone(), false)
         };
+
+        // A scale-up that has created nothing keeps no scaling record. Any other addition or removal
+        // without one was a step of a release whose record is gone, or has expired itself.
+        let has_failed = record.end.is_some_and(|end| end.result == WorkResult::Failed);
+        if start.task.is_scaling() && records.scaling.is_none() && !has_failed {
+            return None;
+        }
 
         let progress = match record.end {
             Some(end) => Progress::Ended(end),

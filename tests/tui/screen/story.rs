@@ -640,3 +640,29 @@ async fn every_machine_says_who_has_put_back_what_an_interruption_left_out() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn history_keeps_a_failure_after_its_record_has_expired() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let run = Arc::new(|_| async { false }.boxed());
+    machines.run(Change::Deploy(machines.bench.request("bad").await), MINUTE * 15).await;
+    let task = RollingTask { droplets: vec![machines.id("web001")], run };
+    machines.run(Change::Roll(task), MINUTE * 2).await;
+    machines.run(Change::Recover, MINUTE * 3).await;
+
+    // The records of a release's steps can outlive that of the release.
+    let is_expired = |tag: &str| tag.starts_with("dropscale-deploy:") || tag.contains(":run:");
+    machines.bench.world.with(|world| {
+        let tags: Vec<String> = world.tags().into_iter().map(|(tag, _)| tag.to_owned()).collect();
+        for tag in tags.iter().filter(|tag| is_expired(tag)) {
+            world.delete_tag(tag).unwrap();
+        }
+    });
+
+    let [own, others] = machines.histories().await;
+    for kind in ["replace", "run"] {
+        assert!(own.iter().any(|row| row[0] == kind && row[2].starts_with("failed")), "{own:?}");
+    }
+    assert!(others.iter().all(|row| row[0] != "up" && row[0] != "down"), "{others:?}");
+}

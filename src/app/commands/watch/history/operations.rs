@@ -1,7 +1,7 @@
 //! The table without `--details`: one row for each operation of the ledger, and for each action of
 //! DigitalOcean that none has requested.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use jiff::Timestamp;
 
@@ -35,15 +35,26 @@ pub fn rows(
     let droplets = Droplets::new(&steps, existing);
 
     let mut rows = Vec::new();
+    let mut single_operations = BTreeSet::new();
     for Group { entry, details } in ledger.fold(&steps) {
         if let Some(entry) = &entry
             && of_others.contains(&entry.id)
         {
             rows.push((entry.started_at, row_of_other(entry, &details, style)));
         } else if let Some(first) = details.first()
-            && !has_found_nothing(&details)
+            && is_one_row(entry.as_deref(), first)
         {
             let operation = OwnOperation { first, steps: &details, entry: entry.as_deref() };
+            rows.push((first.at, operation.row(&droplets, style)));
+        } else {
+            single_operations.extend(details.iter().map(|step| &step.operation));
+        }
+    }
+    for steps in steps_of(&single_operations, &steps) {
+        if let Some(first) = steps.first()
+            && !has_found_nothing(&steps)
+        {
+            let operation = OwnOperation { first, steps: &steps, entry: None };
             rows.push((first.at, operation.row(&droplets, style)));
         }
     }
@@ -57,6 +68,25 @@ pub fn rows(
 
     rows.sort_by_key(|(at, _)| *at);
     rows.into_iter().map(|(_, row)| row).collect()
+}
+
+/// Returns true if later operations are a part of the row that starts with this step. A recovery finishes a
+/// scaling, but the result of a reboot or a release only follows from its record.
+fn is_one_row(entry: Option<&Entry>, first: &Record) -> bool {
+    let is_scaling = matches!(first.operation_kind(), Some(Kind::Up | Kind::Down));
+    is_scaling || entry.is_some_and(|entry| first.operation.as_ref() == Some(&entry.id))
+}
+
+/// Returns the steps of each of these operations.
+fn steps_of<'a>(
+    operations: &BTreeSet<&Option<Nonce>>,
+    all: &[&'a Record],
+) -> impl Iterator<Item = Vec<&'a Record>> {
+    let mut by_operation = BTreeMap::<_, Vec<&Record>>::new();
+    for step in all.iter().copied().filter(|step| operations.contains(&step.operation)) {
+        by_operation.entry(&step.operation).or_default().push(step);
+    }
+    by_operation.into_values()
 }
 
 /// Returns the row of a record. The steps that this machine has contributed can say what went wrong.
@@ -86,7 +116,7 @@ fn has_found_nothing(steps: &[&Record]) -> bool {
     is_shared && last.has_outcome("refused") && steps.iter().all(|step| step.droplet.is_none())
 }
 
-/// An operation that this machine has started, or has continued while the tags have no record of it.
+/// An operation that this machine has run.
 struct OwnOperation<'a> {
     first: &'a Record,
     /// These include the steps of later operations that have continued it.
@@ -119,7 +149,7 @@ impl OwnOperation<'_> {
     fn end(&self, last: &Record) -> Record {
         let mut end = Record { at: self.first.at, ..last.clone() };
         let kind = last.operation_kind();
-        if !matches!(kind, Some(Kind::Up | Kind::Down)) && self.entry.is_some() {
+        if !matches!(kind, Some(Kind::Up | Kind::Down)) {
             return end;
         }
 

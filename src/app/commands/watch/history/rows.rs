@@ -166,8 +166,7 @@ fn cause_of(work: &WorkRecord) -> String {
     }
     let cause = match work.task {
         Task::Recover => "an earlier operation is unfinished",
-        Task::Add if work.droplets.is_empty() => "no droplet was added",
-        Task::Add | Task::Remove => "",
+        Task::Add => "no droplet was added",
         _ => "requested by hand",
     };
     cause.to_owned()
