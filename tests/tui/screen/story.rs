@@ -666,3 +666,15 @@ async fn history_keeps_a_failure_after_its_record_has_expired() {
     }
     assert!(others.iter().all(|row| row[0] != "up" && row[0] != "down"), "{others:?}");
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_whose_clones_are_created_slowly_is_still_one_row() {
+    let mut bench = cluster(1, "");
+    Arc::make_mut(&mut bench.spec).timing.boot = SECOND * 10;
+    let machines = Machines::start(bench).await;
+    machines.run(Change::Deploy(machines.bench.request("a").await), MINUTE * 20).await;
+    for rows in machines.histories().await {
+        assert_eq!(rows.iter().map(|row| &row[0]).collect::<Vec<_>>(), ["release"], "{rows:?}");
+    }
+}

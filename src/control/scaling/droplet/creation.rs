@@ -188,8 +188,7 @@ async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
 /// another in its place. If tagging fails, the pending tag does the same for this version. The
 /// protect tag is added last, so that it is never mistaken for a person's.
 pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
-    let adding =
-        OperationTag { at: clone.since, nonce: work.run.nonce.for_clone(work.index) }.adding();
+    let adding = OperationTag { at: clone.since, ..work.run.operation_tag(work.index) }.adding();
     for tag in [&adding, PROTECT_TAG] {
         if work.tag(tag, clone.id).await.is_err() {
             return;
