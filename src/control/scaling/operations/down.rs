@@ -304,12 +304,12 @@ impl Run {
 
         let planned = self.commit_to(planned, &observation)?;
         let clones = planned.existing();
-        Box::pin(self.record_removal(clones)).await;
         if self.options.is_confirmed && self.spec.has_load_balancer() {
             for clone in clones {
                 self.steering.reversible.allow(clone.droplet);
             }
         }
+        Box::pin(self.record_removal(clones)).await;
         let work =
             self.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
