@@ -106,6 +106,8 @@ struct Shown {
     label: &'static str,
     /// Whether the running operation has a step of its own, before that of the command.
     is_repairing: bool,
+    /// Whether a take-out has succeeded. A recovery can follow it, and must not make it look pending.
+    is_taken_out: bool,
 }
 
 impl Shown {
@@ -115,13 +117,22 @@ impl Shown {
         }
         if !self.is_repairing && is_unrelated_recovery(board, state) {
             self.is_repairing = true;
-            board.interpose(REPAIR, "an earlier operation".to_owned());
+            let text = "an earlier operation".to_owned();
+            if self.is_taken_out {
+                board.begin(REPAIR, text, None);
+            } else {
+                board.interpose(REPAIR, text);
+            }
         }
         show_rows(board, state);
         if self.is_repairing {
             self.is_repairing = state.outcome.is_none();
             end_repair(board, state);
             return;
+        }
+
+        if state.kind == Kind::Detach {
+            self.is_taken_out = state.outcome.as_ref().is_some_and(Outcome::is_done);
         }
 
         let Some(step) = board.running() else { return };

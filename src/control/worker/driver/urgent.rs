@@ -46,8 +46,8 @@ impl Driver<'_> {
     }
 
     /// Finishes the interrupted `up` that a take-out has passed, because the cluster needs its clones more
-    /// than before. Of any other unfinished addition, this only informs.
-    pub(super) async fn see_to_passed_clones(&mut self) {
+    /// than before. Any other unfinished addition is only reported.
+    pub(super) async fn finish_passed_addition(&mut self) {
         let Some(result) = self.result_of_take_out_before_up() else {
             return self.report_unattended_clones();
         };
