@@ -42,7 +42,7 @@ impl Ledger {
                 } else if detail.operation().is_some() {
                     positions.push(*unrecorded.entry(id).or_insert_with(|| add_group(&mut groups)));
                 } else {
-                    // What was only seen of an operation must not vanish into a row that nobody has.
+                    // Without a record, an observer has no row for the operation, so its effect needs one.
                     positions.clear();
                     break;
                 }

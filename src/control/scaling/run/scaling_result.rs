@@ -20,11 +20,11 @@ use crate::model::cluster::{
 pub struct ScalingWork {
     /// The operations that a recovery continues, by droplet.
     continued: BTreeMap<DropletId, Nonce>,
-    /// Those of them that are additions and removals.
+    /// The additions and removals that a recovery continues, by droplet.
     resumed: BTreeMap<DropletId, WorkRecord>,
     /// The record with which a scale-down has started.
     removal: Option<WorkRecord>,
-    /// By the position of each clone.
+    /// Which clones were removed or kept, by their position in the operation.
     fates: BTreeMap<usize, Fate>,
 }
 
@@ -153,7 +153,8 @@ impl Run {
             if has_left_nothing || fate.is_some() {
                 return Some(WorkResult::Failed);
             }
-            return (is_done && clone.has_entered(Phase::Cleanup)).then_some(WorkResult::Done);
+            let is_in_service = is_done && clone.has_entered(Phase::Cleanup);
+            return if is_in_service { Some(WorkResult::Done) } else { None };
         }
 
         // A clone whose removal an earlier operation has started keeps its tag if this one fails early.

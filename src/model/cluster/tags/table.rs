@@ -621,8 +621,9 @@ const RECORDS: &[TagKind] = &[
         fields: "<time>-<ms>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
         read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
         carrier: Carrier::Base,
-        meaning: "A work record, with the ID, the droplets and the result of an operation. That of \
-                  an addition or a removal is on no droplet, and of the others, only the newest is",
+        meaning: "A work record, with the ID, the droplets and the result of an operation. The \
+                  records of additions and removals are on no droplet. Of all other records, the base \
+                  droplet only has the newest",
         end: "after a week, or 100 newer ones. Additions and removals are counted apart, up to 150",
         removers: &[Remover::Person, Remover::Undo],
         signs: &[],

@@ -29,7 +29,8 @@ const MAX_ID: usize = 21;
 /// have no scaling record, but must not push out the result of one that is still kept.
 const MAX_SCALINGS: usize = MAX_ENTRIES + 50;
 
-/// The code with which version 0.14.0 has recorded a failed addition. It takes any such record for one.
+/// The code with which version 0.14.0 has recorded a failed addition. It is no longer written, because
+/// that version would also report a successful addition with this code as failed.
 const FAILED_ADDITION: &str = "add";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -299,7 +300,10 @@ impl WorkRecord {
 
     /// Returns the ID of the scaling record that has the time of this record, whether or not it exists.
     pub(crate) fn scaling_id(&self) -> Option<Nonce> {
-        self.task.is_scaling().then(|| ScalingRecord::id_at(self.at, self.task == Task::Add))
+        match self.task {
+            Task::Add | Task::Remove => Some(ScalingRecord::id_at(self.at, self.task == Task::Add)),
+            _ => None,
+        }
     }
 
     /// Returns true if the work has succeeded, perhaps without a new result of the health check. After a
@@ -456,7 +460,7 @@ impl Observation {
             return Some(record.nonce);
         }
         let record = self.last_work_on(member)?;
-        member.is_rolling().then(|| record.nonce.clone())
+        if member.is_rolling() { Some(record.nonce.clone()) } else { None }
     }
 }
 

@@ -121,7 +121,7 @@ impl EventRow {
         let last = self.details.iter().rfind(is_news)?;
         // What an operation reports after its record, such as a limit that has cut it short, still counts.
         let is_over = entry.end().is_some_and(|end| last.at < end.at || last.operation.is_none());
-        (last.level() >= Level::Warning && !is_over).then_some(last)
+        if last.level() >= Level::Warning && !is_over { Some(last) } else { None }
     }
 
     fn wording(&self, context: &Context, length: Length) -> Wording<'_> {

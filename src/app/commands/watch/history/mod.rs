@@ -539,7 +539,14 @@ impl HistoryEntry {
 /// Returns a document for each record of an operation. A scaling only shows its work record if it has
 /// failed or has no other.
 fn record_documents(entry: &Entry) -> Vec<Value> {
-    let document = |source: &str, field: &str, record: Value| json!({ "source": source, "at": entry.started_at, "operation": entry.id, field: record });
+    let document = |source: &str, field: &str, record: Value| {
+        json!({
+            "source": source,
+            "at": entry.started_at,
+            "operation": entry.id,
+            field: record,
+        })
+    };
     let (record, scaling) = match &entry.subject {
         Subject::Release(release) => return vec![document("release", "release", json!(release))],
         Subject::Work { record, scaling, .. } => (record, scaling),

@@ -84,12 +84,16 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
             let record = observation.last_work_on(member?)?;
             let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
             let has_left_it_out = !is_done && record.task != Task::Attach;
-            (record.task == Task::Detach || has_left_it_out).then(|| record.nonce.clone())
+            if record.task == Task::Detach || has_left_it_out {
+                Some(record.nonce.clone())
+            } else {
+                None
+            }
         }
         // The base droplet gets no tag when it is taken out.
         FindingKind::Detached if member?.role == Role::Base => {
             let record = observation.last_work_on(member?)?;
-            (record.task == Task::Detach).then(|| record.nonce.clone())
+            if record.task == Task::Detach { Some(record.nonce.clone()) } else { None }
         }
         FindingKind::Paused { .. } => {
             setting(Task::Pause, observation.pauses.last()?.until, observation)
@@ -128,7 +132,7 @@ pub fn removal(member: &Member, observation: &Observation) -> Option<Nonce> {
     let is_of_member = |record: &&WorkRecord| record.droplets.contains(&member.droplet.id);
     let record = observation.scaling_work.iter().rfind(is_of_member)?;
     let is_deleted = record.end.is_none_or(|end| end.result == WorkResult::Done);
-    (record.task == Task::Remove && is_deleted).then(|| record.nonce.clone())
+    if record.task == Task::Remove && is_deleted { Some(record.nonce.clone()) } else { None }
 }
 
 /// Returns the operation that brings a droplet back, or has done so since this time.
@@ -136,5 +140,5 @@ pub fn return_since(since: Timestamp, member: &Member, observation: &Observation
     let record = observation.last_work_on(member)?;
     let is_return = matches!(record.task, Task::Attach | Task::PowerOn | Task::Recover);
     let is_new = record.end.is_none_or(|end| end.at.as_second() >= since.as_second());
-    (is_return && is_new).then(|| record.nonce.clone())
+    if is_return && is_new { Some(record.nonce.clone()) } else { None }
 }
