@@ -662,7 +662,9 @@ async fn history_keeps_a_failure_after_its_record_has_expired() {
 
     let [own, others] = machines.histories().await;
     for kind in ["replace", "run"] {
-        assert!(own.iter().any(|row| row[0] == kind && row[2].starts_with("failed")), "{own:?}");
+        // A row without a droplet has its result one cell earlier.
+        let has_failed = |row: &[String; 4]| row.iter().any(|cell| cell.starts_with("failed"));
+        assert!(own.iter().any(|row| row[0] == kind && has_failed(row)), "{own:?}");
     }
     assert!(others.iter().all(|row| row[0] != "up" && row[0] != "down"), "{others:?}");
 }
