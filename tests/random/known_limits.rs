@@ -23,7 +23,7 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
     KnownLimit {
         long_test: "many_seeds_of_rollouts",
         seed: 1791,
-        fault: "ReleaseWithExtra from minute 7 rejects a good version",
+        fault: "Update from minute 2 rejects a good version",
         reason: "an overload makes a new droplet fail its health check (docs/release-rules.md)",
     },
     KnownLimit {
