@@ -2,7 +2,6 @@
 //! two hours, so that operations overlap and names are reused. Only the rows at its end are checked.
 
 use std::cell::RefCell;
-use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -63,18 +62,17 @@ async fn live_through_day(mut rng: Rng) -> (Truth, Outputs) {
 
     let truth = RefCell::new(Truth { has_queue_workers: true, ..Truth::default() });
     let watch = async {
-        for step in 0_u32.. {
-            truth.borrow_mut().samples.push(bench.world.with(|world| Sample::of(world)));
-            if step.is_multiple_of(12) {
-                for program in programs {
-                    program.flush();
-                }
+        for _ in 0..MINUTES {
+            for _ in 0..MINUTE.as_secs() / SAMPLE_INTERVAL.as_secs() {
+                truth.borrow_mut().samples.push(bench.world.with(|world| Sample::of(world)));
+                sleep(SAMPLE_INTERVAL).await;
             }
-            sleep(SAMPLE_INTERVAL).await;
+            for program in programs {
+                program.flush();
+            }
         }
     };
-    let day = async { tokio::join!(watch, Box::pin(change_demand(&bench, &ci, &truth, rng))) };
-    timeout(MINUTE * MINUTES, day).await.ok();
+    tokio::join!(watch, Box::pin(change_demand(&bench, &ci, &truth, rng)));
 
     let late = start(&laptop, false);
     sleep(MINUTE).await;
@@ -116,5 +114,4 @@ async fn change_demand(bench: &Bench, ci: &Program, truth: &RefCell<Truth>, mut 
     if timeout(MINUTE * BUSY_MINUTES, busy).await.is_err() {
         truth.borrow_mut().kills.push(bench.clock.now());
     }
-    pending().await
 }

@@ -169,7 +169,7 @@ impl Changes {
         self.droplets = Some(current);
 
         let release = if has_released { origins::release(observation) } else { None };
-        let remover = |member: &Member| origins::removal(member, observation);
+        let removal_of = |member: &Member| origins::removal(member, observation);
 
         // A whole removal can fit between two refreshes, so a missing clone may never have been
         // seen draining. A scale-down or a release then explains why it is gone.
@@ -178,7 +178,7 @@ impl Changes {
         let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
             let was_replaced = has_released && is_due_for_replacement(member, observation, spec);
             let was_surplus = member.role == Role::Clone && (has_scaled_down || was_replaced);
-            remover(member).is_some() || was_surplus
+            removal_of(member).is_some() || was_surplus
         });
 
         let mut events = Vec::new();
@@ -191,7 +191,7 @@ impl Changes {
             let kind = EventKind::DropletsAdded { droplets: ids(&members), names: names(&members) };
             events.push(NewEvent::from(kind).part_of(operation));
         }
-        for (operation, members) in by_operation(removed, remover) {
+        for (operation, members) in by_operation(removed, removal_of) {
             let kind = EventKind::removed_elsewhere(&ids(&members), &names(&members));
             events.push(NewEvent::from(kind).part_of(operation.or(release.clone())));
         }
