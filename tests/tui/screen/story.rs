@@ -260,6 +260,19 @@ async fn a_removal_changes_its_verb_when_a_recovery_has_finished_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_end_of_a_problem_is_a_detail_of_the_removal_that_has_ended_it() {
+    let machines = Machines::start(cluster(3, "")).await;
+    machines.bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
+    sleep(MINUTE * 8).await;
+    machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
+
+    let mut screen = machines.screen(&machines.watcher);
+    assert!(!screen.text().contains("Gone with the droplet"), "{}", screen.text());
+    screen.press(KeyCode::Enter);
+    screen.expect("Gone with the droplet");
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_ledger_reads_the_work_records_of_scalings() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Up(1), MINUTE * 4).await;

@@ -6,7 +6,9 @@ use std::collections::{HashMap, HashSet};
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{Member, Nonce, Observation, Role, Task, Work, WorkRecord, WorkResult};
+use crate::model::cluster::{
+    DropletId, Member, Nonce, Observation, Role, Task, Work, WorkRecord, WorkResult,
+};
 use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
 
 /// Remembers where each finding came from, because its droplet no longer says that when it ends.
@@ -53,12 +55,14 @@ impl Origins {
     }
 
     fn remedy(&self, finding: &Finding, observation: &Observation) -> Option<Nonce> {
+        let id = finding.droplet?;
+        let Some(member) = observation.member(id) else { return recorded_removal(id, observation) };
         if !matches!(finding.kind, FindingKind::Off | FindingKind::Detached | FindingKind::LeftOut)
         {
             return None;
         }
         let found_at = self.by_finding.get(&finding.key())?.found_at;
-        return_since(found_at, observation.member(finding.droplet?)?, observation)
+        return_since(found_at, member, observation)
     }
 }
 
@@ -129,8 +133,11 @@ pub fn removal(member: &Member, observation: &Observation) -> Option<Nonce> {
     if member.is_draining() {
         return Some(WorkRecord::in_progress(&member.droplet)?.nonce);
     }
-    let is_of_member = |record: &&WorkRecord| record.droplets.contains(&member.droplet.id);
-    let record = observation.scaling_work.iter().rfind(is_of_member)?;
+    recorded_removal(member.droplet.id, observation)
+}
+
+fn recorded_removal(id: DropletId, observation: &Observation) -> Option<Nonce> {
+    let record = observation.scaling_work.iter().rfind(|record| record.droplets.contains(&id))?;
     let is_deleted = record.end.is_none_or(|end| end.result == WorkResult::Done);
     if record.task == Task::Remove && is_deleted { Some(record.nonce.clone()) } else { None }
 }
