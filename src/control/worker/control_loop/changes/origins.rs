@@ -85,14 +85,8 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
         | FindingKind::Drained
         | FindingKind::LeftOut => observation.unfinished_operation(member?),
         FindingKind::TakenOut => {
-            let record = observation.last_work_on(member?)?;
-            let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
-            let has_left_it_out = !is_done && record.task != Task::Attach;
-            if record.task == Task::Detach || has_left_it_out {
-                Some(record.nonce.clone())
-            } else {
-                None
-            }
+            let record = last_move(finding.droplet?, observation)?;
+            if record.task == Task::Attach { None } else { Some(record.nonce.clone()) }
         }
         // The base droplet gets no tag when it is taken out.
         FindingKind::Detached if member?.role == Role::Base => {
@@ -107,6 +101,16 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
         }
         _ => None,
     }
+}
+
+/// Returns the last work that has taken a droplet out, has put it back, or may have left it out. A reboot
+/// or a command that succeeds leaves its droplet where it was.
+fn last_move(id: DropletId, observation: &Observation) -> Option<&WorkRecord> {
+    observation.work_records.iter().rfind(|record| {
+        let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
+        let is_move = matches!(record.task, Task::Detach | Task::Attach);
+        record.droplets.contains(&id) && (is_move || !is_done)
+    })
 }
 
 /// Returns the operation that has set the pause or the limits with this end.
