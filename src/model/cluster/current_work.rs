@@ -139,7 +139,10 @@ impl CurrentWork<'_> {
         }
         let mut droplets = self.droplets.iter();
         match self.kind {
-            WorkKind::Task(Task::Add) => droplets.any(|it| observation.is_moved_by_release(it)),
+            // A scale-up can run while the clone of an interrupted step still waits for its recovery.
+            WorkKind::Task(Task::Add) => {
+                !self.is_scale_up() && droplets.any(|it| observation.is_moved_by_release(it))
+            }
             // A person or autoscaling can remove a clone that the release has already replaced.
             WorkKind::Task(Task::Remove) => {
                 let release = observation.release_record().map(|record| record.operation());
@@ -147,6 +150,14 @@ impl CurrentWork<'_> {
             }
             _ => false,
         }
+    }
+
+    /// Returns true if the operation itself has created a clone with a scaling record.
+    fn is_scale_up(&self) -> bool {
+        self.droplets.iter().any(|clone| {
+            let is_own = clone.droplet.pending().is_some_and(|tag| tag.nonce.is_of(&self.nonce));
+            is_own && clone.droplet.addition().is_some()
+        })
     }
 
     fn is_between_steps(&self) -> bool {
