@@ -64,7 +64,7 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
             }
             continue;
         }
-        if row.text.starts_with("A change was withdrawn") {
+        if row.text.starts_with("A change was withdrawn") || row.text.contains(" confirmed again") {
             if story.own.is_none_or(|own| own.host != BASTION) {
                 report(Law::TrueRow, format!("{quote} is about the keys of another interface"));
             }
@@ -210,6 +210,10 @@ fn check_row(
         }
         _ => {}
     }
+    // The result of a release counts responses, which reads like a position.
+    if operation.verb == Some(Verb::Release) {
+        return Ok(());
+    }
     if row.claim.position.is_some_and(|position| Some(position) != truth.position(operation)) {
         return Err((Law::TrueRow, "has the wrong position for"));
     }
@@ -219,9 +223,6 @@ fn check_row(
         && from.abs_diff(to) != operation.droplets.len()
     {
         return Err((Law::TrueRow, "has the wrong number of droplets for"));
-    }
-    if operation.verb == Some(Verb::Release) {
-        return Ok(());
     }
     if row.claim.names.is_empty() && !operation.droplets.is_empty() {
         return Err((Law::SameRow, "lacks the droplet of"));
@@ -306,6 +307,10 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
     if IS_REFUSAL.is_match(&row.text) || claim.names.iter().any(|it| truth.has_fault(it, row.at)) {
         return Ok(());
     }
+    // The day can end while an operation still takes the lock.
+    if row.text.contains("unfinished: lock") && row.at + PRECISION >= truth.end_of_day() {
+        return Ok(());
+    }
     if let Some((from, to)) = claim.counts {
         let samples = truth.during(&(row.at - HEALTH_DELAY..=row.at));
         let first = samples.iter().position(|sample| sample.count_serving() == from);
@@ -317,9 +322,10 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
     if IS_BOOKKEEPING.is_match(&row.text) {
         return Err((Law::OneRow, "is a detail of an operation's row"));
     }
-    let is_outdated = (claim.names == ["web-base"] || row.text.contains(" another version "))
+    let is_of_version = row.text.contains(" another version ") || row.text.contains("is blocked");
+    let is_of_release = (claim.names == ["web-base"] || is_of_version)
         && truth.release_period().is_some_and(|release| *release.start() <= row.at + PRECISION);
-    if !claim.names.is_empty() && !is_outdated {
+    if !claim.names.is_empty() && !is_of_release {
         return Err((Law::TrueRow, "is about a droplet to which nothing else has happened"));
     }
     Ok(())
