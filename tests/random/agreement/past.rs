@@ -64,8 +64,10 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
             }
             continue;
         }
-        if row.text.starts_with("A change was withdrawn") || row.text.contains(" confirmed again") {
-            if story.own.is_none_or(|own| own.host != BASTION) {
+        let is_about_key =
+            row.text.starts_with("A change was withdrawn") || row.text.contains(" confirmed again");
+        if is_about_key && let Some(own) = story.own {
+            if own.host != BASTION {
                 report(Law::TrueRow, format!("{quote} is about the keys of another interface"));
             }
             continue;
