@@ -2,7 +2,7 @@
 //!
 //! Whatever belongs to an operation carries its ID, and a droplet is known by its own ID, so nothing
 //! here is joined by a name or by a window of time. [`Ledger::new`] makes the entries from the records
-//! in the tags, which are the same on all machines. [`Ledger::fold`] adds what only one machine knows,
+//! in the tags, which are the same on all machines. `Ledger::fold` adds what only one machine knows,
 //! such as its events or the lines of its history file.
 //!
 //! Two records have no ID of their own. A work record names a scaling record by its exact time, and
