@@ -156,7 +156,7 @@ fn find_invented_work<'a>(glance: &'a Glance, truth: &Truth) -> Option<&'a str> 
         let is_sequence = truth.sequences.iter().any(|it| {
             it.process.host == host && it.verb.covers(verb) && overlaps(&it.period, &period)
         });
-        // Nobody can tell a killed process from a slow one until its lock and its reservation expire.
+        // A killed process looks like a slow one until its lock and its reservation expire.
         let was_killed =
             host == CI && truth.kills.iter().any(|at| overlaps(&(*at..=*at + AFTER_KILL), &period));
         !is_operation && !is_sequence && !was_killed

@@ -188,7 +188,7 @@ impl Truth {
         self.faults.iter().any(|fault| fault.name == name && fault.at <= at)
     }
 
-    /// Ends the operations that a kill has cut off. Nobody has planned what happens to their droplets next.
+    /// Ends the operations of a killed process. Their droplets count as harmed from then on.
     pub fn end_killed_operations(&mut self) {
         for operation in self.operations.iter_mut().filter(|it| it.ending.is_none()) {
             let kill = self.kills.iter().find(|at| **at >= operation.started_at);

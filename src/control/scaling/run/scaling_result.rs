@@ -118,7 +118,7 @@ impl Run {
                 continue;
             };
             let end = self.result_of(index, clone, start.task).map(|result| WorkEnd { at, result });
-            // A clone that is left to a recovery can be removed first, and then nobody records its addition.
+            // Record a clone that is left to a recovery, because a scale-down can remove it before that runs.
             let is_left_behind = clone.droplet.is_some() && clone.has_entered(Phase::Create);
             if end.is_some() || is_left_behind {
                 let droplets = Vec::from_iter(clone.droplet);

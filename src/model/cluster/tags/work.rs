@@ -5,8 +5,8 @@
 //! excuse the samples and health checks of a droplet that is worked on. Nothing worse than a missing
 //! excuse follows from a missing record, so an operation goes on if it cannot write one.
 //!
-//! The records of additions and removals are on no droplet, and only the ledger reads them. Whoever
-//! finishes the work on a clone writes one, with the ID of the operation that has started that work.
+//! The records of additions and removals are on no droplet, and only the ledger reads them. The process
+//! that finishes the work on a clone writes one, with the ID of the operation that started that work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +29,8 @@ const MAX_ID: usize = 21;
 /// have no scaling record, but must not push out the result of one that is still kept.
 const MAX_SCALINGS: usize = MAX_ENTRIES + 50;
 
-/// The code with which version 0.14.0 has recorded a failed addition. It is no longer written, because
-/// that version would also report a successful addition with this code as failed.
+/// The code of a failed addition in the records of version 0.14.0. dropscale only reads it, because that
+/// version reports every record with this code as a failure.
 const FAILED_ADDITION: &str = "add";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

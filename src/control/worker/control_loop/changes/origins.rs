@@ -11,7 +11,7 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
 
-/// Remembers where each finding came from, because its droplet no longer says that when it ends.
+/// The operation behind each finding. It is stored, because the droplet's tags are gone when the finding ends.
 #[derive(Debug, Default)]
 pub struct Origins {
     by_finding: HashMap<FindingKey, Origin>,

@@ -466,7 +466,7 @@ fn has_scaled(operation: &OperationState) -> bool {
         && operation.on_their_way().is_empty()
 }
 
-/// Returns true for a take-out that went before an interrupted `up`, which nobody else finishes.
+/// Returns true if a take-out has overtaken an interrupted `up` that no other process will finish.
 fn has_passed_addition(
     operation: &OperationState,
     observation: &Observation,
