@@ -156,7 +156,9 @@ fn a_recovery_is_a_detail_of_each_operation_that_it_continues() {
 fn overlapping_operations_on_droplets_of_one_name_keep_one_entry_each() {
     for seed in 0..100 {
         let mut rng = Rng::with_seed(seed);
-        let (mut scalings, mut work, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+        let mut scalings = Vec::new();
+        let mut work = Vec::new();
+        let mut lines = Vec::new();
         let count = rng.u64(1..20);
         for nonce in 1..=count {
             let second = i64::try_from(nonce).unwrap() * 3 + rng.i64(0..3);

@@ -42,7 +42,7 @@ pub struct AccountTags {
     /// Whether the base droplet has shown work that was never seen running, so that more may be missing.
     has_missed_work: bool,
     /// How often the result of each recent scaling is still looked for. `None` before the first refresh.
-    awaited_results: Option<BTreeMap<Nonce, u8>>,
+    searches_left: Option<BTreeMap<Nonce, u8>>,
     /// The last scaling whose record was looked for, and whether it was still running.
     searched_scaling: Option<(Timestamp, bool)>,
 }
@@ -123,8 +123,8 @@ impl AccountTags {
 
     /// Returns true if a scaling has ended recently, and its result is missing.
     fn search_results(&mut self, observation: &Observation) -> bool {
-        let before = self.awaited_results.take();
-        let mut awaited = BTreeMap::new();
+        let before = self.searches_left.take();
+        let mut searches_left = BTreeMap::new();
         let mut is_missing = false;
         for entry in Ledger::new(Records::of(observation, &self.records)).entries() {
             let Some(scaling) = entry.scaling() else { continue };
@@ -137,9 +137,9 @@ impl AccountTags {
                 }
                 (Progress::Unknown, None) | (Progress::Ended(_), _) => 0,
             };
-            awaited.insert(scaling.id(), searches);
+            searches_left.insert(scaling.id(), searches);
         }
-        self.awaited_results = Some(awaited);
+        self.searches_left = Some(searches_left);
         is_missing
     }
 
