@@ -136,7 +136,12 @@ impl StateRecorder {
         for member in &observation.members {
             let id = member.droplet.id;
             let was_healthy = self.once_healthy.contains(&id);
-            let state = LaneState::of(member, was_healthy, &cluster.spec.timing, observation);
+            let mut state = LaneState::of(member, was_healthy, &cluster.spec.timing, observation);
+            // No check reaches a droplet that is out, so its bad result is left over from a restart.
+            let is_out = !member.attached || member.is_draining();
+            if state == LaneState::Failing && is_out && !self.was_failing(id) {
+                state = LaneState::Outside;
+            }
             droplets.entry(state).or_default().push(id.0);
 
             let has_result = member.health == Health::Healthy || state == LaneState::Failing;
@@ -155,6 +160,11 @@ impl StateRecorder {
             symptoms: Some(symptom::sightings(cluster)),
             unchecked,
         }
+    }
+
+    fn was_failing(&self, id: DropletId) -> bool {
+        let failing = self.refresh.as_ref().and_then(|last| last.droplets.get(&LaneState::Failing));
+        failing.is_some_and(|ids| ids.contains(&id.0))
     }
 
     /// Adds the droplets that are healthy now, and forgets those that are gone.
