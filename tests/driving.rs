@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{Advice, ClusterSpec};
+use dropscale::cluster::{Advice, ClusterSpec, Droplet};
 use dropscale::control::next::Goal;
+use dropscale::io::ssh::{RemoteCommand, RemoteResult, RemoteShell};
 use dropscale::model::release::Deployment;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::Policy;
@@ -14,11 +15,46 @@ use dropscale::scaling::{
     Scaler, Steering,
 };
 use dropscale::simulator::SimulatedCloud;
+use dropscale::worker::series::{RollingSeries, RollingWork, SeriesDroplet};
 use dropscale::worker::{
-    self, Autoscaling, Controller, Driver, Evaluation, Handle, RebootSeries, ReleaseEnd,
-    ReleaseError, Replacement, Setup, cancelled_by,
+    self, Autoscaling, Controller, Driver, Evaluation, Handle, ReleaseEnd, ReleaseError,
+    Replacement, Setup, cancelled_by,
 };
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
+
+/// Returns a series of usual reboots, without droplets.
+pub fn reboots() -> RollingSeries {
+    RollingSeries::new(RollingWork::Reboot(RebootMethod::Graceful))
+}
+
+/// Runs the task of a droplet's batch in place of any command.
+pub struct TaskShell(pub Vec<RollingTask>);
+
+impl RemoteShell for TaskShell {
+    fn run<'a>(
+        &'a self,
+        droplet: &'a Droplet,
+        _command: &'a RemoteCommand,
+        _stop: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, RemoteResult> {
+        let task = self.0.iter().find(|task| task.droplets.contains(&droplet.id)).unwrap();
+        let run = (task.run)(droplet.clone());
+        run.map(|has_worked| RemoteResult::ended(i32::from(!has_worked), "")).boxed()
+    }
+}
+
+/// Returns the series that a [`TaskShell`] with these batches runs. Only the last batch may be smaller.
+pub fn commands(batches: &[RollingTask]) -> RollingSeries {
+    let limit = Duration::from_secs(300);
+    let command = RemoteCommand { line: "update".to_owned(), input: Arc::default(), limit };
+    let batch_size = batches.first().map_or(1, |batch| batch.droplets.len()).try_into().unwrap();
+    let mut series = RollingSeries::new(RollingWork::Command { command, batch_size });
+    let ids = batches.iter().flat_map(|batch| &batch.droplets);
+    series.waiting = ids.map(|&id| SeriesDroplet { id, name: id.to_string() }).collect();
+    series
+}
 
 pub fn observer(
     cloud: Arc<SimulatedCloud>,
@@ -76,7 +112,7 @@ pub trait Drive {
     /// Runs the loop of `reboot --all`.
     async fn reboot_series(
         &mut self,
-        series: &mut RebootSeries,
+        series: &mut RollingSeries,
         method: RebootMethod,
         report: Reporter,
     ) -> Result<(), ReleaseError>;
@@ -152,11 +188,12 @@ impl Drive for Controller {
 
     async fn reboot_series(
         &mut self,
-        series: &mut RebootSeries,
+        series: &mut RollingSeries,
         method: RebootMethod,
         report: Reporter,
     ) -> Result<(), ReleaseError> {
-        Ok(Box::pin(driver(self, report).reboot_series(series, method)).await?)
+        series.work = RollingWork::Reboot(method);
+        Ok(Box::pin(driver(self, report).run_series(series, &|_| {})).await?)
     }
 
     async fn roll_series(
@@ -164,7 +201,8 @@ impl Drive for Controller {
         batches: &[RollingTask],
         report: Reporter,
     ) -> Result<(), ReleaseError> {
-        Ok(Box::pin(driver(self, report).roll_batches(batches)).await?)
+        self.shell = Arc::new(TaskShell(batches.to_vec()));
+        Ok(Box::pin(driver(self, report).run_series(&mut commands(batches), &|_| {})).await?)
     }
 
     async fn replace_clone(

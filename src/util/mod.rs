@@ -4,6 +4,7 @@
 pub mod advice;
 pub(crate) mod amount;
 pub(crate) mod hang;
+pub(crate) mod ink;
 pub(crate) mod input;
 pub(crate) mod month;
 pub(crate) mod sandbox;

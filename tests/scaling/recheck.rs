@@ -8,7 +8,6 @@ use dropscale::cluster::Droplet;
 use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
 use dropscale::scaling::Change;
 use dropscale::simulator::{SharedWorld, World};
-use dropscale::worker::RebootSeries;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
@@ -74,7 +73,7 @@ async fn a_droplet_that_fails_the_hook_after_its_update_stays_outside() {
 async fn a_droplet_that_fails_the_hook_after_its_reboot_stays_outside() {
     let mut bench = site().await;
     bench.check_with(|world, droplet| world.balancers()[0].members.contains_key(&droplet.id.0));
-    let mut series = RebootSeries::default();
+    let mut series = crate::driving::reboots();
     for member in bench.look().await.members.iter().rev() {
         series.add(member);
     }
@@ -83,7 +82,7 @@ async fn a_droplet_that_fails_the_hook_after_its_reboot_stays_outside() {
     controller.reboot_series(&mut series, Graceful, Arc::new(|_| {})).await.unwrap();
     assert_failed(&series.failed.unwrap(), "web003 did not pass check");
     bench.settle().await;
-    assert!(series.rebooted.is_empty() && !bench.is_attached("web003"));
+    assert!(series.done.is_empty() && !bench.is_attached("web003"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::scaling::scale::{is_done, outcome};
+use super::scaling::scale::is_done;
 use super::steps::{REPAIR, end_of, repeat_remarks, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -14,7 +14,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::{Signals, abandoned};
 use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
-    Change, CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter, ServerErrors,
+    CloneProgress, Kind, Operation, OperationState, Outcome, Phase, Reporter, ServerErrors,
 };
 use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
 use crate::model::cluster::{Advice, DropletId, Observation, advise};
@@ -103,7 +103,7 @@ impl<'a> Operator<'a> {
         // autoscaling in an overload, but a script must not count on the clone.
         if self.has_kept_clone && is_done(&state) && state.kind == Kind::Up {
             self.console.board(|board| board.end_step(StepEnd::Incomplete));
-            state.outcome = Some(Outcome::Failed(outcome(&state)));
+            state.outcome = Some(Outcome::Failed(state.result()));
         }
         Ok(state)
     }
@@ -111,7 +111,7 @@ impl<'a> Operator<'a> {
     /// Waits for the clones that an operation has left on their way.
     async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), Failure> {
         let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
-        self.say(advise!("{}. {advice}", outcome(state)));
+        self.say(advise!("{}. {advice}", state.result()));
         let stopped = if state.has_unconfirmed() {
             stopped_before("addition")
         } else {
@@ -125,7 +125,7 @@ impl<'a> Operator<'a> {
         let known = self.observation.clone();
         let find = async |driver: &mut Driver<'_>| Ok(driver.find_rise_with_addition(state).await);
         if let Some(rise) = self.drive(known.as_ref(), abandoned(), find).await? {
-            state.outcome = Some(Outcome::Done(outcome(state).and_clause(rise)));
+            state.outcome = Some(Outcome::Done(state.result().and_clause(rise)));
         }
         Ok(())
     }
@@ -184,7 +184,7 @@ impl<'a> Operator<'a> {
         match operations.pop() {
             Some(state) if !state.kind.is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
-                let why = outcome(&recovery);
+                let why = recovery.result();
                 let text = advise!(
                     "cannot finish an earlier operation, so nothing else was started: {}",
                     why
@@ -198,26 +198,13 @@ impl<'a> Operator<'a> {
     /// Warns about what a recovery before the operation could not finish, as that is still billed.
     fn warn_of_leftovers(&self, recovery: &OperationState) {
         let text = if recovery.has_unconfirmed() {
-            advise!("{}. {} waits for that", outcome(recovery), dropscale("doctor --fix"))
+            advise!("{}. {} waits for that", recovery.result(), dropscale("doctor --fix"))
         } else if let Some(Outcome::Failed(why)) = &recovery.outcome {
             advise!("an earlier operation has failed: {}", why)
         } else {
             return;
         };
         self.console.warn(&safe(&self.session.command_flags.complete(&text), self.console.style));
-    }
-
-    /// Makes one attempt to finish what the last operation has left, and says its result.
-    pub async fn recover_once(&mut self) -> Result<(), Failure> {
-        let goal = Goal::Request(Operation::requested(Change::Recover));
-        let known = self.observation.clone();
-        let recovery = self.pursue(&goal, known.as_ref(), abandoned()).await?.pop();
-        if let Some(recovery) = recovery
-            && !recovery.was_refused_at_start()
-        {
-            self.say(&outcome(&recovery));
-        }
-        Ok(())
     }
 
     /// Tries once more to finish the droplets that are set aside. The command's own work is done by
@@ -250,7 +237,7 @@ impl<'a> Operator<'a> {
         advice: &Advice,
         stopped: impl Into<Advice>,
     ) -> Result<bool, Failure> {
-        self.say(advise!("{}. {}", outcome(state), advice));
+        self.say(advise!("{}. {}", state.result(), advice));
         let mut later = self.pursue(&Goal::Finish(droplets), None, stopped).await?;
         later.retain(|operation| !operation.was_refused_at_start());
 

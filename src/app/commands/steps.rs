@@ -12,7 +12,8 @@ use crate::control::scaling::{
     Change, CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState, Plan, Reporter,
     StepState,
 };
-use crate::control::worker::{Controller, series_duration};
+use crate::control::worker::Controller;
+use crate::control::worker::series::series_duration;
 use crate::model::cluster::{
     ClusterSpec, MAX_NEW_DROPLETS, Nonce, Observation, round_estimate, short_list,
 };

@@ -21,6 +21,7 @@ use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
 use crate::io::multiplexer::OuterTerminal;
 use crate::model::cluster::Message;
+use crate::util::ink::{END_OF_INK, Ink};
 use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
@@ -65,40 +66,6 @@ pub struct Style {
     pub width: Option<usize>,
 }
 
-/// A colour by its meaning. The text must say the same without it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ink {
-    /// A heading.
-    Strong,
-    /// Less important.
-    Faint,
-    /// A success.
-    Good,
-    /// Something that needs attention.
-    Warning,
-    /// An error.
-    Bad,
-    /// An animated element, such as a spinner or a progress bar.
-    Accent,
-}
-
-impl Ink {
-    const ALL: [Self; 6] =
-        [Self::Strong, Self::Faint, Self::Good, Self::Warning, Self::Bad, Self::Accent];
-
-    fn code(self) -> &'static str {
-        match self {
-            Self::Strong => "\x1b[1m",
-            Self::Faint => "\x1b[2m",
-            Self::Good => "\x1b[32m",
-            Self::Warning => "\x1b[33m",
-            Self::Bad => "\x1b[31m",
-            Self::Accent => "\x1b[36m",
-        }
-    }
-}
-
-const END_OF_INK: &str = "\x1b[0m";
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 impl Style {
@@ -128,10 +95,7 @@ impl Style {
     }
 
     pub(crate) fn paint(self, ink: Ink, text: &str) -> String {
-        if !self.color {
-            return text.to_owned();
-        }
-        format!("{}{text}{END_OF_INK}", ink.code())
+        if self.color { ink.paint(text) } else { text.to_owned() }
     }
 
     /// Escapes everything that could control a terminal, except for the colours of this style.

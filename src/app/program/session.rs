@@ -181,6 +181,7 @@ impl Session {
         )
         .with_writes_of(Arc::clone(&self.cloud))
         .with_journal(self.journal_writer());
+        controller.shell = self.hooks.clone();
         controller.show(&metrics, Duration::ZERO);
 
         let Some(folder) = &self.cache_folder else { return controller };

@@ -3,12 +3,14 @@
 //! - `control_loop` serves the interface and the service, which run until they are stopped.
 //!   They send it the messages in `command`.
 //! - `driver` serves the commands, which pursue one goal and end.
+//! - `series` reboots droplets or runs a command on them in turn, for both kinds of callers.
 //! - `controller` is what both use to read a cluster, to decide, and to run an operation.
 
 mod command;
 mod control_loop;
 mod controller;
 mod driver;
+pub mod series;
 
 pub use command::{Command, ConfirmedReplacement};
 pub(crate) use command::{DemoCommand, WaitingChange};
@@ -33,10 +35,6 @@ pub use controller::evaluation::Evaluation;
 pub use controller::presence::Autoscaling;
 pub(crate) use driver::DriverError;
 pub(crate) use driver::busy::LONGEST_WAIT;
-pub(crate) use driver::reboots::Damage;
-pub use driver::reboots::RebootSeries;
 pub use driver::release::{ReleaseEnd, ReleaseError};
 pub use driver::replacement::Replacement;
-pub use driver::temporary_clone::TemporaryClone;
-pub(crate) use driver::turn::series_duration;
 pub use driver::{Driver, cancelled_by};

@@ -3,7 +3,8 @@
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a
 //! place for shared connections. `process` runs a command on a droplet, `output` reads from it with
 //! limits, and `proof` shows that it has ended. `streams` keeps one running on each droplet, and
-//! `retry` decides when it may connect again. `hooks` runs the configured commands, and `route`
+//! `retry` decides when it may connect again. `hooks` runs the configured commands, `shell` a
+//! person's, and `route`
 //! writes an SSH configuration for other tools.
 
 mod address;
@@ -15,6 +16,7 @@ mod proof;
 mod quote;
 mod retry;
 mod route;
+mod shell;
 mod sockets;
 pub(crate) mod streams;
 
@@ -24,10 +26,13 @@ pub(crate) use address::{AddressChoice, check_running};
 pub(crate) use client::Ssh;
 pub(crate) use hooks::ConfiguredHooks;
 pub(crate) use output::{Captured, LineReader, MAX_KIB as MAX_LINE_KIB};
-pub(crate) use process::{RemoteCommand, RemoteProcess, RemoteResult, StartError};
+pub use process::{RemoteCommand, RemoteResult};
+pub(crate) use process::{RemoteProcess, StartError};
 pub(crate) use quote::join_for_any_shell;
 pub(crate) use retry::{LoginPauses, Purpose, Reconnect, retry_logins};
 pub(crate) use route::Routes;
+pub(crate) use shell::NoShell;
+pub use shell::RemoteShell;
 pub(crate) use streams::{MAX_STREAMS, Streams};
 
 use crate::model::cluster::format_duration;

@@ -59,8 +59,8 @@ impl From<SshError> for StartError {
 }
 
 /// A line for the user's shell, with its input and its time limit.
-#[derive(Clone)]
-pub(crate) struct RemoteCommand {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteCommand {
     pub line: String,
     pub input: Arc<[u8]>,
     pub limit: Duration,
@@ -85,6 +85,15 @@ pub struct RemoteResult {
 impl From<SshError> for RemoteResult {
     fn from(error: SshError) -> Self {
         Self { exit: Err(error), stdout: Captured::default(), stderr: Captured::default() }
+    }
+}
+
+impl RemoteResult {
+    /// Returns the result of a command that has ended with this exit code and this output.
+    pub fn ended(exit_code: i32, output: &str) -> Self {
+        let mut stdout = Captured::default();
+        stdout.push(output.as_bytes());
+        Self { exit: Ok(exit_code), stdout, stderr: Captured::default() }
     }
 }
 

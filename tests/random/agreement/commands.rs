@@ -11,7 +11,7 @@ use dropscale::control::next::Goal;
 use dropscale::model::release::Deployment;
 use dropscale::scaling::{Change, ConfirmedRelease, Operation, Origin, RollingTask, Selection};
 use dropscale::simulator::{Flaw, State};
-use dropscale::worker::{Driver, RebootSeries, Replacement, cancelled_by};
+use dropscale::worker::{Driver, Replacement, cancelled_by};
 use futures::FutureExt;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,6 +21,7 @@ use super::machine::Program;
 use super::plan::{Errand, Job, Mishap, Plan};
 use super::truth::{Fault, SAMPLE_INTERVAL, Sequence, Truth};
 use super::words::Verb;
+use crate::driving::{self, TaskShell};
 use crate::random::traffic::run::{MINUTE, Stage};
 
 /// How long the command of `run --rolling` takes on each droplet.
@@ -114,13 +115,13 @@ impl CiJob<'_> {
     }
 
     async fn reboot_all(&self, observation: &Observation, mishap: Option<Mishap>) {
-        let mut series = RebootSeries::default();
+        let mut series = crate::driving::reboots();
         for member in observation.members.iter().rev() {
             series.add(member);
         }
         let droplets: Vec<DropletId> = series.waiting.iter().map(|droplet| droplet.id).collect();
         let reboot = self.drive(mishap, async |driver| {
-            driver.reboot_series(&mut series, RebootMethod::Graceful).await.ok();
+            driver.run_series(&mut series, &|_| {}).await.ok();
         });
         self.in_sequence(Verb::Reboot, &droplets, reboot).await;
     }
@@ -144,8 +145,12 @@ impl CiJob<'_> {
         droplets.reverse();
         let batch = |id: &DropletId| RollingTask { droplets: vec![*id], run: Arc::new(command) };
         let batches: Vec<RollingTask> = droplets.iter().map(batch).collect();
-        let roll = self.drive(mishap, async |driver| {
-            driver.roll_batches(&batches).await.ok();
+        let mut series = driving::commands(&batches);
+        let mut controller = self.program.controller(self.stage);
+        controller.shell = Arc::new(TaskShell(batches));
+        let roll = self.with_mishap(mishap, async |stop| {
+            let mut driver = Driver::new(&mut controller, &|_| {}, Arc::new(|_| {}), stop);
+            Box::pin(driver.run_series(&mut series, &|_| {})).await.ok();
         });
         self.in_sequence(Verb::Run, &droplets, roll).await;
     }

@@ -125,7 +125,6 @@ mod measurements {
     use std::sync::Arc;
 
     use dropscale::cloud::RebootMethod;
-    use dropscale::worker::RebootSeries;
     use tokio::time::{Instant, sleep};
 
     use super::*;
@@ -160,14 +159,14 @@ mod measurements {
         run_with(&day_of_eight(), async |stage| {
             let started_at = Instant::now();
             let mut controller = stage.controller();
-            let mut series = RebootSeries::default();
+            let mut series = crate::driving::reboots();
             for member in controller.evaluate().await.unwrap().observation.members.iter().rev() {
                 series.add(member);
             }
             let method = RebootMethod::Graceful;
             controller.reboot_series(&mut series, method, Arc::new(|_| {})).await.unwrap();
 
-            assert_eq!(series.rebooted.len(), 8, "{:?}", series.failed);
+            assert_eq!(series.done.len(), 8, "{:?}", series.failed);
             let minutes = started_at.elapsed().as_secs() / 60;
             println!("a series of eight: {} requests in {minutes}m", count_requests(stage));
             pending::<()>().await;

@@ -15,8 +15,8 @@ use dropscale::model::release::ReleaseProgress;
 use dropscale::observe::MetricSelection;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, RollingTask, Scaler};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
+use dropscale::worker::Replacement;
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
-use dropscale::worker::{RebootSeries, Replacement};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -420,7 +420,7 @@ impl Stage {
     async fn reboot_all(&self) -> Result<(), ReleaseError> {
         let mut controller = self.controller();
         let observation = controller.evaluate().await.unwrap().observation;
-        let mut series = RebootSeries::default();
+        let mut series = crate::driving::reboots();
         for member in observation.members.iter().rev() {
             series.add(member);
         }

@@ -8,12 +8,12 @@ use dropscale::cloud::RebootMethod::Graceful;
 use dropscale::cluster::{Advice, DropletId, Lock, Metric, Nonce, Presence};
 use dropscale::control::next::Goal;
 use dropscale::scaling::{Change, Operation, OperationState, Origin, RollingTask};
-use dropscale::worker::{Controller, Driver, RebootSeries, ReleaseError, Replacement};
+use dropscale::worker::{Controller, Driver, ReleaseError, Replacement};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::driving::Drive;
+use crate::driving::{self, Drive, TaskShell};
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::sample;
 use crate::scaling::bench::Bench;
@@ -88,6 +88,12 @@ impl<'a> Command<'a> {
     async fn run(&mut self, job: Job) -> Result<(), ReleaseError> {
         let members = self.bench.look().await.members;
         let clone = members.last().unwrap().droplet.clone();
+        let mut batches = Vec::new();
+        for member in members.iter().rev() {
+            let run = Arc::new(|_| ready(true).boxed());
+            batches.push(RollingTask { droplets: vec![member.droplet.id], run });
+        }
+        self.controller.shell = Arc::new(TaskShell(batches.clone()));
         let say = |_: &Advice| self.said_at.lock().unwrap().push(Instant::now());
         let stop = CancellationToken::new();
         let mut driver = Driver::new(&mut self.controller, &say, Arc::new(|_| {}), stop);
@@ -99,19 +105,14 @@ impl<'a> Command<'a> {
                 Box::pin(driver.pursue(&Goal::Request(Operation { change, origin }))).await.0
             }
             Job::RebootAll => {
-                let mut series = RebootSeries::default();
+                let mut series = crate::driving::reboots();
                 for member in members.iter().rev() {
                     series.add(member);
                 }
-                Box::pin(driver.reboot_series(&mut series, Graceful)).await
+                Box::pin(driver.run_series(&mut series, &|_| {})).await
             }
             Job::Rolling => {
-                let mut batches = Vec::new();
-                for member in members.iter().rev() {
-                    let run = Arc::new(|_| ready(true).boxed());
-                    batches.push(RollingTask { droplets: vec![member.droplet.id], run });
-                }
-                Box::pin(driver.roll_batches(&batches)).await
+                Box::pin(driver.run_series(&mut driving::commands(&batches), &|_| {})).await
             }
             Job::Replace => {
                 let mut replacement = Replacement::new(clone, false);

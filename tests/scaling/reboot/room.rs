@@ -151,7 +151,7 @@ async fn traffic_that_rises_during_a_step_stops_the_next_one() {
                 bench.set_cpu(droplets, after);
             };
             let (series, end) = tokio::join!(Box::pin(reboot_all(&bench, report)), rise).0;
-            assert_eq!(series.rebooted.len(), 1, "{droplets} {offset:?}");
+            assert_eq!(series.done.len(), 1, "{droplets} {offset:?}");
             assert_stopped(&end, "too busy");
         }
     }
@@ -177,7 +177,7 @@ async fn nothing_scales_down_until_the_series_has_ended() {
                 return bench.roll_all(1).await;
             }
             let (series, end) = reboot_all(&bench, Arc::new(|_| {})).await;
-            assert_eq!(series.rebooted.len(), 3, "{series:?}");
+            assert_eq!(series.done.len(), 3, "{series:?}");
             end
         };
         assert_eq!(bench.beside_service(series).await, Ok(()));

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use dropscale::cloud::RebootMethod::Graceful;
 use dropscale::cluster::Metric;
 use dropscale::scaling::{Phase, Reporter};
-use dropscale::worker::{RebootSeries, ReleaseError};
+use dropscale::worker::ReleaseError;
+use dropscale::worker::series::RollingSeries;
 
 use super::{assert_failed, watch_for};
 use crate::driving::Drive;
@@ -16,8 +17,8 @@ use crate::scaling::bench::Bench;
 pub async fn reboot_all(
     bench: &Bench,
     report: Reporter,
-) -> (RebootSeries, Result<(), ReleaseError>) {
-    let mut series = RebootSeries::default();
+) -> (RollingSeries, Result<(), ReleaseError>) {
+    let mut series = crate::driving::reboots();
     for member in bench.look().await.members.iter().rev() {
         series.add(member);
     }
@@ -26,7 +27,7 @@ pub async fn reboot_all(
 }
 
 /// Three droplets, which get work for five during the first reboot.
-async fn reboot_in_surge(bench: &Bench) -> (RebootSeries, Result<(), ReleaseError>) {
+async fn reboot_in_surge(bench: &Bench) -> (RollingSeries, Result<(), ReleaseError>) {
     let (report, draining) = watch_for(Phase::Drain);
     let surge = async {
         draining.await;
@@ -50,7 +51,7 @@ async fn late_results_are_waited_for() {
     let bench = cluster(1, "");
     bench.world.with(|world| world.set_metrics_lag(MINUTE));
     let (series, end) = reboot_all(&bench, Arc::new(|_| {})).await;
-    assert_eq!((end, series.rebooted.len()), (Ok(()), 2), "{series:?}");
+    assert_eq!((end, series.done.len()), (Ok(()), 2), "{series:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,7 +78,7 @@ async fn a_scale_up_on_another_machine_goes_before_the_next_reboot() {
         result = reboot_in_surge(&bench) => result,
         () = Box::pin(bench.serve_for(MINUTE * 60)) => panic!("the series has not ended"),
     };
-    assert_eq!((end, series.rebooted.len()), (Ok(()), 3), "{series:?}");
+    assert_eq!((end, series.done.len()), (Ok(()), 3), "{series:?}");
     let requests = bench.mutations();
     let before_scale_up = requests.iter().take_while(|request| *request != "POST /v2/droplets");
     // It does not even wait for the first one, whose droplet is still draining.
@@ -108,5 +109,5 @@ async fn a_missed_target_is_no_overload_while_the_others_can_take_the_work() {
     let mut bench = tracking_cpu(3);
     bench.configure().targets = [(Metric::Cpu, 5.0)].into();
     let (series, end) = reboot_all(&bench, Arc::new(|_| {})).await;
-    assert_eq!((end, series.rebooted.len()), (Ok(()), 3));
+    assert_eq!((end, series.done.len()), (Ok(()), 3));
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use dropscale::cluster::PROTECT_TAG;
 use dropscale::simulator::World;
-use dropscale::worker::{Driver, TemporaryClone};
+use dropscale::worker::Driver;
+use dropscale::worker::series::TemporaryClone;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 

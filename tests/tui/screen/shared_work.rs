@@ -8,7 +8,7 @@ use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Droplet, DropletId, WorkRecord, WorkResult};
 use dropscale::scaling::{Change, RollingTask};
 use dropscale::tui::{Options, fixtures};
-use dropscale::worker::{AppState, RebootSeries, Replacement};
+use dropscale::worker::{AppState, Replacement};
 use futures::FutureExt;
 use regex::Regex;
 use tokio::time::{Instant, sleep, timeout};
@@ -80,7 +80,7 @@ fn update(site: &Site, name: &str, run_time: Duration, start_time: Duration) -> 
 async fn a_series_of_reboots_shows_its_machine_its_droplet_and_its_progress() {
     let site = site().await;
     let mut controller = site.controller().with_host("ci-7".into());
-    let mut series = RebootSeries::default();
+    let mut series = crate::driving::reboots();
     for member in &controller.evaluate().await.unwrap().observation.members {
         series.add(member);
     }

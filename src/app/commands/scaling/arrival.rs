@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::scale::{confirm, outcome};
+use super::scale::confirm;
 use crate::app::commands::operator::Operator;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -118,7 +118,7 @@ pub async fn require(
     if let Some(observation) = operator.observation()
         && clones.iter().any(|id| observation.arrival(*id) != Arrival::Complete)
     {
-        let text = advise!("{}, but {}", outcome(state), describe_shortfall(&observation));
+        let text = advise!("{}, but {}", state.result(), describe_shortfall(&observation));
         state.outcome = Some(Outcome::Failed(text.into()));
     }
     Ok(())

@@ -10,7 +10,7 @@ use clap::Args;
 use jiff::Timestamp;
 
 use crate::app::commands::text::{Cell, TextTable, colored, or_unknown, plain};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::{Lookup, Opened};
 use crate::app::program::options::Global;
@@ -30,6 +30,7 @@ use crate::model::policy::{
     ForecastMode, Past, Policy, Refusal, capped_cpu_targets, diagnose, format_rate,
 };
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
-use super::scale::{CONFIRMED, outcome};
+use super::scale::CONFIRMED;
 use crate::app::commands::find::note_meaning;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::text;
@@ -101,7 +101,7 @@ async fn run(
     let state = operator.run(Operation::requested(plan.change), &observation.into()).await?;
     match operator.exit_code(&state) {
         Exit::Done => report(message, console),
-        exit => Err(Failure::new(exit, outcome(&state))),
+        exit => Err(Failure::new(exit, state.result())),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::{steps, text};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
@@ -22,12 +22,11 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{
-    Advice, DropletId, Message, Observation, Role, advise, format_duration,
-};
+use crate::model::cluster::{Advice, DropletId, Observation, Role, advise, format_duration};
 use crate::model::policy::{Assessment, Policy, Refusal, Warning};
 use crate::util::advice::dropscale;
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 /// How often `scale` waits for others' clones: once for a new one, and once for its substitute.
 const MAX_WAITS: u32 = 2;
@@ -541,7 +540,7 @@ pub(crate) fn conclude(
 ) -> Result<Exit, Failure> {
     let state = with_command_flags(state, session);
     if console.is_live() {
-        let mut message = outcome(&state).map(|text| text::shorten_names(text, &state.names()));
+        let mut message = state.result().map(|text| text::shorten_names(text, &state.names()));
         message.headline =
             message.headline.clone().into_sentence(operator.observation().as_deref());
         console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
@@ -622,15 +621,11 @@ pub fn is_done(state: &OperationState) -> bool {
     state.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
-pub fn outcome(state: &OperationState) -> Message {
-    state.outcome.as_ref().map_or_else(|| "it did not end".into(), |it| it.message().clone())
-}
-
 /// The result of an operation in one line.
 fn result(state: &OperationState, style: Style) -> String {
     match &state.outcome {
         Some(outcome) => outcome_line(outcome, style),
-        None => outcome_line(&Outcome::Failed(outcome(state)), style),
+        None => outcome_line(&Outcome::Failed(state.result()), style),
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::app::commands::find::find_member;
 use crate::app::commands::scaling::scale::confirm;
 use crate::app::commands::text::{self, TextTable, plain};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::planned;
 use crate::app::program::options::OutputFormat;
@@ -23,6 +23,7 @@ use crate::model::cluster::{
 use crate::model::policy::Refusal;
 use crate::util::advice;
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct AdoptArgs {

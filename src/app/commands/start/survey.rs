@@ -5,10 +5,11 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::control::doctor::Survey;
 use crate::model::cluster::advise;
 use crate::model::survey::{Finding, SurveyReport, Topic};
+use crate::util::ink::Ink;
 use crate::util::text::wrap_prose;
 
 const LABEL_WIDTH: usize = 14;

@@ -2,10 +2,11 @@
 
 use super::{Cell, TextTable, age, colored, or_unknown, plain};
 use crate::app::program::cluster_flags::ClusterFlags;
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::app::program::json::DropletHistory;
 use crate::model::cluster::{Metric, Observation, Reading, Sample, Scope};
 use crate::model::policy::{Decision, Explanation, Rule, ScalingAction, Vote};
+use crate::util::ink::Ink;
 
 /// Returns one line, and a second one if something prevents the change.
 pub fn sentence(

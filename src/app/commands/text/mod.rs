@@ -13,7 +13,7 @@ pub use plan::{plan, plan_line, shorten_names};
 pub use table::{Cell, TextTable, colored, or_unknown, plain};
 
 use crate::app::program::cluster_flags::ClusterFlags;
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::app::program::json::StatusValues;
 use crate::config::{Config, Origin};
 use crate::control::worker::Evaluation;
@@ -24,6 +24,7 @@ use crate::model::cluster::{
 use crate::model::findings::{Level, LikelyCause};
 use crate::model::policy::{Policy, Rule};
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 /// Formats the age of data, without fractions of a second.
 fn age(since: Timestamp, now: Timestamp) -> String {

@@ -2,10 +2,11 @@
 //! and then the warnings.
 
 use super::finding_line;
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::control::scaling::{Plan, PlanLine};
 use crate::model::cluster::{Advice, ToAdvice, short_list};
 use crate::model::findings::Level;
+use crate::util::ink::Ink;
 
 /// The longest list of names that is shown in full. More would hide the rest of the sentence.
 const MAX_NAMES: usize = 6;

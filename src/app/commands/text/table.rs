@@ -2,7 +2,8 @@
 
 use unicode_width::UnicodeWidthStr;
 
-use crate::app::program::console::{Ink, Style};
+use crate::app::program::console::Style;
+use crate::util::ink::Ink;
 use crate::util::text::{fit, fit_name, wrap_words};
 
 #[derive(Clone)]

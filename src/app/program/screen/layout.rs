@@ -6,9 +6,10 @@ use unicode_width::UnicodeWidthStr;
 
 use super::board::{Board, BoardStep, Gauge, Row, StepEnd};
 use super::{FRAME_TIME, Wait};
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::control::scaling::{DropletStep, StepState};
 use crate::model::cluster::{format_duration, short_list};
+use crate::util::ink::Ink;
 use crate::util::text::{fit, fit_name, to_ascii, wrap_prose, wrap_words};
 
 const LABEL_WIDTH: usize = 14;

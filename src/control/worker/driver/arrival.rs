@@ -1,6 +1,6 @@
 //! Waits for the outcome of new clones, without the lock.
 
-use super::rolling::require_done;
+use super::steps::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::Goal;
 use crate::control::scaling::OperationState;

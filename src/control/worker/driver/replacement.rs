@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::busy::LONGEST_WAIT;
 use super::rivals::Precedence;
-use super::rolling::require_done;
+use super::steps::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::{Goal, Purpose};
 use crate::control::scaling::{

@@ -1,7 +1,6 @@
 //! Waits between the steps of a series, without the lock, so that any machine can scale up.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -10,33 +9,12 @@ use crate::control::next::{
     BlockReason, Goal, Obstacle, Overload, Purpose, RollingStep, Turn, turn,
 };
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::model::cluster::{
-    ClusterSpec, DropletId, Metric, Observation, RETURN_TIME, round_estimate,
-};
+use crate::model::cluster::{DropletId, Metric, Observation};
 use crate::model::policy::rule::target::is_saturated;
 use crate::util::text::capitalize;
 
 /// Autoscaling sees a free lock and takes it within this many refreshes.
-const REFRESHES_FOR_AUTOSCALING: u32 = 2;
-
-/// Returns how long a series of reboots or commands usually takes, with the waits between its steps.
-pub(crate) fn series_duration(
-    steps: usize,
-    observation: &Observation,
-    spec: &ClusterSpec,
-) -> Duration {
-    let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-    let mut total = RETURN_TIME * steps;
-    if observation.scaled_by().is_some() {
-        let pause = observation.refresh_interval(spec.timing.poll) * REFRESHES_FOR_AUTOSCALING;
-        total += pause * steps.saturating_sub(1);
-    }
-    // After its first step, a series waits for the next sample of the responses.
-    if observation.counts_responses() {
-        total += spec.timing.metrics_step;
-    }
-    round_estimate(total)
-}
+pub(crate) const REFRESHES_FOR_AUTOSCALING: u32 = 2;
 
 impl Driver<'_> {
     /// Leaves the lock free after a step. The machine that scales may see a need that this one

@@ -10,7 +10,6 @@ use dropscale::cluster::{DropletId, Role};
 use dropscale::observe::MetricSelection;
 use dropscale::scaling::{Change, Operation};
 use dropscale::scaling::{Phase, Reporter, Scaler};
-use dropscale::worker::RebootSeries;
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -108,7 +107,7 @@ impl Living {
         let nonces = self.nonces();
         let mut controller = self.controller(nonces);
         let Ok(evaluation) = controller.evaluate().await else { return };
-        let mut series = RebootSeries::default();
+        let mut series = crate::driving::reboots();
         for member in
             evaluation.observation.members.iter().rev().filter(|member| member.role != Role::Guest)
         {

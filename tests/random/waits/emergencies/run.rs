@@ -13,8 +13,7 @@ use dropscale::policy::{Refusal, ScalingAction};
 use dropscale::scaling::{Change, Kind, Nonces, Operation, Resize, RollingTask, Selection};
 use dropscale::simulator::{Call, Droplet, Flaw, World};
 use dropscale::worker::{
-    ClusterSetup, Command, ConfirmedReplacement, Controller, Handle, RebootSeries, Replacement,
-    Setup,
+    ClusterSetup, Command, ConfirmedReplacement, Controller, Handle, Replacement, Setup,
 };
 use futures::FutureExt;
 use tokio::time::{sleep, timeout};
@@ -259,7 +258,7 @@ impl<'a> Stage<'a> {
                 return self.note(format!("up: {:?}", operations.last().map(|it| &it.outcome)));
             }
             Work::RebootAll => {
-                let mut series = RebootSeries::default();
+                let mut series = crate::driving::reboots();
                 for member in members.iter().rev() {
                     series.add(member);
                 }

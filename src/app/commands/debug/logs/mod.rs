@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::app::commands::find::{DropletChoice, find_start, refreshes};
-use crate::app::program::console::{Console, Ink};
+use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::Lookup;
 use crate::app::program::options::OutputFormat;
@@ -23,6 +23,7 @@ use crate::io::logs::{
 };
 use crate::model::cluster::{Droplet, DropletId, LogSource, Observation, Outliers};
 use crate::model::policy::Refusal;
+use crate::util::ink::Ink;
 
 #[derive(Debug, Clone, Args)]
 pub struct LogsArgs {

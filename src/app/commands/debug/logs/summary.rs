@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::app::commands::find::DropletChoice;
 use crate::app::commands::text::{Cell, TextTable, colored, or_unknown, plain};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::read_recent_responses;
@@ -21,6 +21,7 @@ use crate::model::log_summary::{
     Counts, ErrorRow, Expected, LineFacts, Row, RowKey, Sentence, Summary, Suspect, Topic,
     format_share,
 };
+use crate::util::ink::Ink;
 use crate::util::text::{contains_ignoring_case, group_digits, wrap_words};
 use futures::future::join;
 use std::time::Duration;

@@ -5,7 +5,6 @@ mod series;
 use clap::Args;
 
 use super::busy::{require_present, wait_for_autoscaling};
-use super::series::needs_temporary_clone;
 use crate::app::commands::consent::Consent;
 use crate::app::commands::find::find_member;
 use crate::app::commands::scaling::scale::{self, CONFIRMED};
@@ -13,6 +12,7 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::Change;
+use crate::control::worker::series::{RollingSeries, RollingWork};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
 use crate::util::advice::{self, ShellCommand};
@@ -25,7 +25,7 @@ pub struct RebootArgs {
     pub(crate) names: Vec<String>,
     /// Reboot all clones and then the base droplet
     #[arg(long, conflicts_with = "name")]
-    all: bool,
+    pub(crate) all: bool,
     /// Do not ask for confirmation, and allow a temporary clone. Required without a terminal
     #[arg(short, long)]
     yes: bool,
@@ -43,7 +43,7 @@ impl RebootArgs {
     }
 
     /// Returns the command that does the same to these droplets.
-    fn command_for(&self, droplets: impl Iterator<Item = String>) -> ShellCommand {
+    fn command_for(&self, droplets: Vec<String>) -> ShellCommand {
         let mut arguments = vec!["reboot".to_owned()];
         arguments.extend(droplets);
         if self.power_cycle {
@@ -87,7 +87,9 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
         require_present(&droplet, &evaluation.observation)?;
     }
     // Only a series demands proof that the droplet works again, which a temporary clone's removal needs.
-    if args.yes && needs_temporary_clone(&[vec![droplet.id]], &evaluation) {
+    let work = RollingWork::Reboot(args.method());
+    let alone = RollingSeries::line_up(work, &[(&droplet).into()], &evaluation.observation);
+    if args.yes && alone.temporary_shortage(&evaluation).is_some() {
         return Box::pin(series::run(args, evaluation, controller, session, console)).await;
     }
 

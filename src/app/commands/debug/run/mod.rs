@@ -3,34 +3,32 @@
 mod rolling;
 mod stdin;
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use futures::FutureExt;
-use futures::stream::{self, StreamExt};
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
 use super::busy::describe_gone;
 use super::series::temporary_clone_document;
 use crate::app::commands::find::DropletChoice;
 use crate::app::commands::scaling::scale::confirm;
-use crate::app::program::console::{Console, Ink, Style};
+use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::Lookup;
 use crate::app::program::options::interval;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
-use crate::control::worker::Controller;
-use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
-use crate::model::cluster::{Droplet, Observation, ToAdvice, short_list};
+use crate::control::worker::series::{
+    DropletResult, ResultStyle, RollingSeries, RollingWork, describe_results, find_unreachable,
+    in_rolling_order, run_on_all,
+};
+use crate::control::worker::{Controller, cancelled_by};
+use crate::io::ssh::{RemoteCommand, Ssh, join_for_any_shell};
+use crate::model::cluster::{Droplet, Observation, ToAdvice};
 use crate::model::policy::Refusal;
-use crate::util::amount::plural;
 use crate::util::text::escape;
 use rolling::RollingCommand;
 use stdin::{check_unused_input, read_input};
@@ -67,21 +65,6 @@ impl RunArgs {
     pub fn target(&self) -> Lookup<'_> {
         Lookup::named(self.name.as_deref(), &self.on)
     }
-}
-
-/// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
-const PARALLEL_COMMANDS: usize = 50;
-
-/// How often a progress message lists the droplets on which the command has not finished.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-
-/// With more droplets than this, the most common result shows their number instead of their names.
-const MAX_NAMES: usize = 3;
-
-/// What the command did on one droplet.
-struct DropletResult<'a> {
-    droplet: &'a Droplet,
-    result: RemoteResult,
 }
 
 pub async fn run(
@@ -122,9 +105,13 @@ pub async fn run(
         // Unless droplets were named, this includes new clones, which also lack the change.
         droplets = chosen_in(&choice, &evaluation.observation);
 
-        let mut command =
-            RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
-        Box::pin(command.check(args.yes, &evaluation, &mut controller)).await?;
+        let observation = &evaluation.observation;
+        let work = RollingWork::Command { command: remote.clone(), batch_size: args.batch };
+        let members = observation.members.iter().filter(|member| choice.contains(member));
+        let chosen = in_rolling_order(&work, members);
+        let series = RollingSeries::line_up(work, &chosen, observation);
+        let mut command = RollingCommand::new(series, &evaluation, session, console);
+        Box::pin(command.check(args.yes, &mut controller)).await?;
         rolling = Some((command, controller));
     }
 
@@ -141,11 +128,11 @@ pub async fn run(
     let mut series = None;
     let (results, failure) = if let Some((mut command, controller)) = rolling {
         check_logins(&droplets, args.timeout, ssh, console).await?;
-        let end = Box::pin(roll(&mut command, controller, &droplets)).await?;
+        let end = Box::pin(roll(&mut command, controller)).await?;
         series = Some(command);
         end
     } else {
-        (run_on_all(ssh, &droplets, &remote, console).await?, None)
+        (run_at_once(ssh, &droplets, &remote, console).await?, None)
     };
     let has_stopped = failure.is_some();
     let exit = report(&droplets, &results, failure, series.as_ref(), session, console)?;
@@ -204,7 +191,7 @@ fn show_dry_run(command: &str, droplets: &[&Droplet], console: Console) -> Resul
 }
 
 fn note_new_clones(
-    results: &[DropletResult<'_>],
+    results: &[DropletResult],
     observation: &Observation,
     session: &Session,
     console: Console,
@@ -227,7 +214,7 @@ fn note_new_clones(
 /// else it has seen and done.
 fn report(
     droplets: &[&Droplet],
-    results: &[DropletResult<'_>],
+    results: &[DropletResult],
     failure: Option<Failure>,
     series: Option<&RollingCommand<'_>>,
     session: Option<&Session>,
@@ -257,7 +244,7 @@ fn report(
             let _ = writeln!(text, "{}", escape(remark));
         }
     }
-    if let Some(clone) = series.and_then(|series| series.temporary_clone.as_ref())
+    if let Some(clone) = series.and_then(|command| command.series.temporary_clone.as_ref())
         && let Some(session) = session
     {
         document["temporary_clone"] = temporary_clone_document(clone);
@@ -278,23 +265,17 @@ fn report(
 }
 
 /// Returns the results of a rolling command, and why it has stopped early.
-async fn roll<'a>(
+async fn roll(
     rolling: &mut RollingCommand<'_>,
     controller: Controller,
-    droplets: &[&'a Droplet],
-) -> Result<(Vec<DropletResult<'a>>, Option<Failure>), Failure> {
+) -> Result<(Vec<DropletResult>, Option<Failure>), Failure> {
     let end = Box::pin(rolling.run(controller)).await;
-
-    let mut results = Vec::new();
-    for droplet in droplets {
-        if let Some(result) = rolling.result(droplet.id) {
-            results.push(DropletResult { droplet, result });
-        }
-    }
+    let results = rolling.series.results();
     match end {
-        Ok(()) => Ok((results, None)),
-        Err(failure) if results.is_empty() && rolling.temporary_clone.is_none() => Err(failure),
-        Err(failure) => Ok((results, Some(failure))),
+        Err(failure) if results.is_empty() && rolling.series.temporary_clone.is_none() => {
+            Err(failure)
+        }
+        end => Ok((results, end.err())),
     }
 }
 
@@ -305,9 +286,10 @@ async fn check_logins(
     ssh: &Ssh,
     console: Console,
 ) -> Result<(), Failure> {
-    let login = RemoteCommand { line: "true".to_owned(), input: Arc::default(), limit };
-    let mut unreachable = run_on_all(ssh, droplets, &login, console).await?;
-    unreachable.retain(|run| run.result.exit != Ok(0));
+    let mut signals = Signals::listen()?;
+    let progress = |text: &str| console.progress(text);
+    let log_in = async |stop| find_unreachable(ssh, droplets, limit, &stop, &progress).await;
+    let unreachable = cancelled_by(signals.receive().map(drop), log_in).await;
     if unreachable.is_empty() {
         return Ok(());
     }
@@ -318,42 +300,23 @@ async fn check_logins(
 }
 
 /// Returns a result for each droplet, also after Ctrl-C.
-async fn run_on_all<'a>(
+async fn run_at_once(
     ssh: &Ssh,
-    droplets: &[&'a Droplet],
+    droplets: &[&Droplet],
     command: &RemoteCommand,
     console: Console,
-) -> Result<Vec<DropletResult<'a>>, Failure> {
+) -> Result<Vec<DropletResult>, Failure> {
     let mut signals = Signals::listen()?;
-    let stop = signals.receive().shared();
-    let commands = droplets.iter().map(|droplet| {
-        ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result))
-    });
-    let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
-
-    let mut results = BTreeMap::new();
-    while results.len() < droplets.len() {
-        tokio::select! {
-            biased;
-            result = running.next() => results.extend(result),
-            () = sleep(PROGRESS_INTERVAL) => {
-                let mut pending = droplets.to_vec();
-                pending.retain(|droplet| !results.contains_key(&droplet.id));
-                let names = short_list(&pending, |droplet| escape(&droplet.name));
-                console.progress(&format!("Waiting for {names}"));
-            }
-        }
-    }
-
-    let mut in_order = Vec::new();
-    for droplet in droplets {
-        let result = results.remove(&droplet.id).unwrap_or_else(|| SshError::Interrupted.into());
-        in_order.push(DropletResult { droplet, result });
-    }
-    Ok(in_order)
+    let progress = |text: &str| console.progress(text);
+    let run = async |stop| run_on_all(ssh, droplets, command, &stop, &progress).await;
+    Ok(cancelled_by(signals.receive().map(drop), run).await)
 }
 
-fn to_json(DropletResult { droplet, result }: &DropletResult<'_>) -> Value {
+pub(crate) fn describe(results: &[DropletResult], style: Style) -> String {
+    describe_results(results, ResultStyle { has_colors: style.color, has_all_names: style.wide })
+}
+
+fn to_json(DropletResult { droplet, result }: &DropletResult) -> Value {
     json!({
         "id": droplet.id,
         "name": escape(&droplet.name),
@@ -363,79 +326,6 @@ fn to_json(DropletResult { droplet, result }: &DropletResult<'_>) -> Value {
         "stderr": result.stderr.lines().join("\n"),
         "skipped_bytes": result.stdout.skipped_bytes + result.stderr.skipped_bytes,
     })
-}
-
-/// Lists the most common result first, and failures last.
-fn describe(results: &[DropletResult<'_>], style: Style) -> String {
-    if results.is_empty() {
-        return "No droplet matches, so nothing was run\n".to_owned();
-    }
-
-    let mut groups = group_equal_results(results);
-    groups.sort_by_key(|group| {
-        let has_failed = group.result.exit != Ok(0);
-        (has_failed, Reverse(group.droplets.len()))
-    });
-
-    let mut text = String::new();
-    for (index, ResultGroup { result, droplets }) in groups.iter().enumerate() {
-        // The first group needs no names: it has every droplet that the others do not list.
-        let is_first = index == 0;
-        let omits_names = is_first && droplets.len() > MAX_NAMES && !style.wide;
-        let label = if omits_names { plural(droplets.len(), "droplet") } else { names(droplets) };
-        let label = style.paint(Ink::Strong, &label);
-        let _ = writeln!(text, "{label}:{}", describe_result(result, style));
-    }
-    text
-}
-
-struct ResultGroup<'a> {
-    result: &'a RemoteResult,
-    droplets: Vec<&'a Droplet>,
-}
-
-fn group_equal_results<'a>(results: &'a [DropletResult<'_>]) -> Vec<ResultGroup<'a>> {
-    let mut groups: Vec<ResultGroup> = Vec::new();
-    for DropletResult { droplet, result } in results {
-        match groups.iter_mut().find(|group| group.result == result) {
-            Some(group) => group.droplets.push(droplet),
-            None => groups.push(ResultGroup { result, droplets: vec![droplet] }),
-        }
-    }
-    groups
-}
-
-/// Returns what follows the names: one line of output beside them, or several below.
-fn describe_result(result: &RemoteResult, style: Style) -> String {
-    let lines = output_lines(result, style);
-    let failure = match &result.exit {
-        Ok(0) => None,
-        Ok(code) => Some(format!(" exit code {code}")),
-        Err(error) => Some(format!(" {error}")),
-    };
-    match (failure.map(|text| style.paint(Ink::Bad, &text)), &lines[..]) {
-        (None, []) => style.paint(Ink::Faint, " done, no output"),
-        (None, [line]) => format!(" {line}"),
-        (Some(failure), [line]) => format!("{failure}: {line}"),
-        (failure, lines) => {
-            let mut text = failure.unwrap_or_default();
-            for line in lines {
-                let _ = write!(text, "\n  {line}");
-            }
-            text
-        }
-    }
-}
-
-fn output_lines(result: &RemoteResult, style: Style) -> Vec<String> {
-    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
-    let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
-    if skipped > 0 {
-        lines.push(
-            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
-        );
-    }
-    lines
 }
 
 fn names(droplets: &[&Droplet]) -> String {

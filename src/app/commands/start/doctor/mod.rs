@@ -18,7 +18,7 @@ use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::{completed_result, confirm};
 use crate::app::commands::{steps, text};
 use crate::app::program::cluster_flags::ClusterFlags;
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json;
 use crate::app::program::options::OutputFormat;
@@ -44,6 +44,7 @@ use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 #[derive(Debug, Clone, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::DoctorArgs;
 use crate::app::commands::consent::Consent;
 use crate::app::commands::operator::{CreatedClone, Operator};
-use crate::app::commands::scaling::scale::{CONFIRMED, Preview, is_done, outcome};
+use crate::app::commands::scaling::scale::{CONFIRMED, Preview, is_done};
 use crate::app::commands::steps;
 use crate::app::commands::text::{TextTable, plain};
 use crate::app::program::Stream;
@@ -133,7 +133,7 @@ fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console
     let Some(failed) = rehearsal.failed_operation() else {
         return if rehearsal.suspicion.is_some() { Exit::Failed } else { Exit::Done };
     };
-    let mut failure = Failure::new(rehearsal.failure_code, outcome(failed));
+    let mut failure = Failure::new(rehearsal.failure_code, failed.result());
     if !rehearsal.is_removed {
         failure = add_remains(failure, created);
     }
@@ -203,10 +203,10 @@ async fn rehearse(
     let suspicion = if has_responses { test_clone(operator, &added).await } else { None };
     console.board(|board| {
         let result = if suspicion.is_some() { None } else { added.outcome.as_ref() };
-        board.conclude_step(steps::end_of(result), outcome(&added).plain());
+        board.conclude_step(steps::end_of(result), added.result().plain());
     });
     let Some(id) = added.droplet() else {
-        return Err(Failure::new(operator.exit_code(&added), outcome(&added)));
+        return Err(Failure::new(operator.exit_code(&added), added.result()));
     };
     let was_added = is_done(&added);
     // A clone that fails requests must not stay for a measurement.
@@ -232,7 +232,7 @@ async fn rehearse(
     }
     // A signal can also arrive during the removal.
     if operator.signals.was_received {
-        let last_outcome = operations.last().map_or_default(outcome);
+        let last_outcome = operations.last().map_or_default(OperationState::result);
         return Err(Failure::new(Exit::Failed, suspicion.unwrap_or(last_outcome)));
     }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::rehearse;
 use crate::app::commands::text::{TextTable, colored, plain};
 use crate::app::commands::{DoctorArgs, Global};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::settle::settle;
@@ -17,6 +17,7 @@ use crate::app::program::subject::Unconfigured;
 use crate::config::Environment;
 use crate::control::doctor::report::{ApiReport, Assumption};
 use crate::io::cloud::digitalocean::Client;
+use crate::util::ink::Ink;
 
 /// The first bytes of every report.
 const START: &[u8] = b"{\n  \"dropscale_report\"";

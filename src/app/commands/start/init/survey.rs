@@ -4,7 +4,7 @@ use super::Init;
 use super::https::Https;
 use super::questions::ask_yes;
 use crate::app::commands::start::survey::{checklist, print_lines};
-use crate::app::program::console::{Ink, safe};
+use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::doctor::{
     Balancer, CloneIdentity, Survey, SurveyLogin, Unchecked, UserSource, check_access,
@@ -16,6 +16,7 @@ use crate::model::cluster::{
 };
 use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, SurveyReport, Topic};
 use crate::util::advice::dropscale;
+use crate::util::ink::Ink;
 
 impl Init<'_> {
     /// Surveys the base droplet and shows the result. `firewalls` are those that the plan extends

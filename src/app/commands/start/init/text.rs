@@ -9,7 +9,7 @@ use super::{Built, SetupPlan};
 use crate::app::commands::start::survey;
 use crate::app::commands::text::{finding_line, plan_line};
 use crate::app::program::cluster_flags::ClusterFlags;
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
 use crate::control::scaling::{PlanLine, PlanText};
@@ -18,6 +18,7 @@ use crate::model::cluster::{Advice, Droplet, LoadBalancer, advise, short_list};
 use crate::model::findings::Level;
 use crate::model::survey::{REMEDIES_PAGE, www_twin};
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 pub fn found(proposal: &Proposal, style: Style) -> String {
     let base = &proposal.base;

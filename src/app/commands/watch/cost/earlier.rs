@@ -6,10 +6,11 @@ use jiff::civil::Date;
 use serde_json::json;
 
 use super::{account_of, unattributed};
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation};
+use crate::util::ink::Ink;
 
 pub async fn show(
     month: Date,

@@ -9,7 +9,7 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::read_unneeded_snapshots;
@@ -17,6 +17,7 @@ use crate::io::cloud::{Cloud, CloudErrorKind};
 use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation, Resources};
 use crate::model::release::UnneededSnapshot;
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 use crate::util::month::WantedMonth;
 
 #[derive(Debug, Clone, Default, Args)]

@@ -8,11 +8,12 @@ use jiff::Timestamp;
 use super::HistoryEntry;
 use super::rows::{BY_COLUMN, REASON_COLUMN, RESULT_COLUMN, action_row, recorded_row, step};
 use crate::app::commands::text::{Cell, colored, plain};
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
 use crate::model::cluster::{Nonce, Task, WorkResult, elapsed};
 use crate::model::ledger::{Entry, Group, Ledger};
+use crate::util::ink::Ink;
 
 /// `existing` are the cluster's droplets, if they are known.
 pub fn rows(

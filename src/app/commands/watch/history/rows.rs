@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::HistoryEntry;
 use crate::app::commands::text::{Cell, colored, plain};
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::Kind;
 use crate::io::cloud::{ActionStatus, DropletAction};
@@ -15,6 +15,7 @@ use crate::model::cluster::{
 };
 use crate::model::ledger::{Entry, Subject, name_setting};
 use crate::model::release::PastRelease;
+use crate::util::ink::Ink;
 use crate::util::text::fit_name;
 
 /// The widest list of names in a row. It needs a limit, as one scale-up can add dozens of droplets.

@@ -5,7 +5,8 @@ use std::fmt::Write;
 
 use super::HistoryEntry;
 use super::rows::format_time;
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
+use crate::util::ink::Ink;
 use crate::util::text::wrap_words;
 
 pub fn incidents_and_logs<'a>(

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::StatusOutput;
 use crate::app::commands::text;
-use crate::app::program::console::{Ink, Style, safe};
+use crate::app::program::console::{Style, safe};
 use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
@@ -22,6 +22,7 @@ use crate::model::findings::{
 use crate::model::policy::Policy;
 use crate::util::advice::dropscale;
 use crate::util::amount::plural;
+use crate::util::ink::Ink;
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
 

@@ -1,23 +1,23 @@
 //! Adds a clone that keeps the minimum during a series, and removes it after a success. No tag marks the
 //! clone as temporary, so after a failure or a kill it is an ordinary one, which autoscaling may remove.
 
-use super::replacement::StepSink;
-use super::rolling::require_done;
-use super::{Driver, DriverError};
 use crate::control::next::Purpose;
 use crate::control::scaling::{Change, Operation, OperationState, Selection};
+use crate::control::worker::driver::replacement::StepSink;
+use crate::control::worker::driver::steps::require_done;
+use crate::control::worker::driver::{Driver, DriverError};
 use crate::model::cluster::{Advice, DropletId, Message, advise};
 use crate::util::advice;
 
 /// A clone that was added for one series.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct TemporaryClone {
     pub id: DropletId,
     pub name: String,
     fate: Fate,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Fate {
     /// The series has not succeeded, so the cluster may still need the clone.
     Kept,

@@ -1,12 +1,10 @@
-//! The steps that series share, and the series of `run --rolling`.
+//! The steps that series and replacements share.
 
 use tokio::time::Instant;
 
 use super::{Driver, DriverError, unless_stopped};
-use crate::control::next::{Goal, Purpose, Situation, allows_next};
-use crate::control::scaling::{
-    Change, Kind, Occasion, Operation, OperationState, Outcome, Plan, ResponseWatch, RollingTask,
-};
+use crate::control::next::{Goal, Situation, allows_next};
+use crate::control::scaling::{Change, Operation, OperationState, Outcome, Plan};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, Member, Nonce, Observation, SeriesPosition,
     UNCHECKED_TAG,
@@ -17,38 +15,8 @@ use crate::model::policy::Refusal;
 const MAX_ATTEMPTS: u32 = 5;
 
 impl Driver<'_> {
-    /// Runs a task on one batch of droplets after another, until one fails or server errors rise.
-    pub async fn roll_batches(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
-        if batches.is_empty() {
-            return Ok(());
-        }
-
-        let reservation = self.prepare_reservation().await?;
-        self.start_counting(batches.len(), &reservation.nonce);
-        let end = reservation.during(self.roll_each(batches)).await;
-        self.position = None;
-        end.inspect_err(|error| self.record_failure(Kind::Roll, None, error))
-    }
-
-    async fn roll_each(&mut self, batches: &[RollingTask]) -> Result<(), DriverError> {
-        // Like a single reboot, a single droplet is the user's decision, and needs no turn.
-        let is_single = matches!(batches, [batch] if batch.droplets.len() == 1);
-        let mut watch = ResponseWatch::new(Occasion::Series);
-        for (index, batch) in batches.iter().enumerate() {
-            if index > 0 {
-                self.yield_to_autoscaling().await?;
-            }
-            if !is_single {
-                self.wait_for_turn(&batch.droplets, Purpose::Work).await?;
-            }
-            self.roll(batch, &mut watch).await?;
-            self.count_step();
-        }
-        Ok(())
-    }
-
     /// Lets the operations of a series record which step they are. A single step needs no number.
-    pub(super) fn start_counting(&mut self, total: usize, series: &Nonce) {
+    pub(crate) fn start_counting(&mut self, total: usize, series: &Nonce) {
         if total > 1 {
             let started_at = self.controller.cloud.clock().now();
             let series = series.clone();
@@ -56,27 +24,10 @@ impl Driver<'_> {
         }
     }
 
-    pub(super) fn count_step(&mut self) {
+    pub(crate) fn count_step(&mut self) {
         if let Some(position) = &mut self.position {
             position.number += 1;
         }
-    }
-
-    async fn roll(
-        &mut self,
-        batch: &RollingTask,
-        watch: &mut ResponseWatch,
-    ) -> Result<(), DriverError> {
-        let (end, mut operations) = self.pursue(&Goal::Roll(batch.clone())).await;
-        end?;
-
-        let Some(last) = operations.pop() else { return Ok(()) };
-        if last.was_refused_at_start() {
-            return Ok(());
-        }
-        self.last_step_at = last.ended_at;
-        require_done(&last)?;
-        self.watch_responses(watch, &last).await
     }
 
     /// Adds clones, and returns them once they have proved that they work. `operations` gets what
@@ -104,7 +55,7 @@ impl Driver<'_> {
     }
 
     /// Waits for what outlasts an operation, such as the jobs of a queue worker.
-    pub(super) async fn finish_step(
+    pub(crate) async fn finish_step(
         &mut self,
         droplets: Vec<DropletId>,
         operations: &mut Vec<OperationState>,
@@ -119,7 +70,7 @@ impl Driver<'_> {
     }
 
     /// Waits until new clones are known to work. Their addition may have had no health result.
-    pub(super) async fn wait_until_proven(
+    pub(crate) async fn wait_until_proven(
         &mut self,
         clones: &[DropletId],
     ) -> Result<Vec<Droplet>, DriverError> {
@@ -154,7 +105,7 @@ impl Driver<'_> {
 
     /// Runs a step on the cluster as it was just read. Returns the last operation that this took,
     /// or `None` if another operation was faster and it is time for the next attempt.
-    pub(super) async fn try_step(
+    pub(crate) async fn try_step(
         &mut self,
         operation: &Operation,
         observation: &Observation,
@@ -173,7 +124,7 @@ impl Driver<'_> {
         Ok(None)
     }
 
-    pub(super) fn plan_step(
+    pub(crate) fn plan_step(
         &self,
         operation: &Operation,
         observation: &Observation,
@@ -209,7 +160,7 @@ fn is_proven(clone: &Member, spec: &ClusterSpec) -> bool {
     clone.serves() && (clone.health == Health::Healthy || !needs_result)
 }
 
-pub(super) fn require_done(state: &OperationState) -> Result<(), DriverError> {
+pub(crate) fn require_done(state: &OperationState) -> Result<(), DriverError> {
     match &state.outcome {
         Some(Outcome::Done(_)) => Ok(()),
         Some(outcome) => Err(DriverError::StepFailed(outcome.clone())),

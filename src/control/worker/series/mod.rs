@@ -1,0 +1,216 @@
+//! A series reboots droplets, or runs a command on them, one batch after another and outside the load
+//! balancer. The commands and the interface only show it.
+//!
+//! - `plan` says what a series would do, and whether the cluster can spare its droplets. It has no I/O.
+//! - `run` is the loop, and `result` describes how far it has come.
+//! - `temporary_clone` keeps the minimum meanwhile.
+//! - `remote` runs a command on droplets, and `output` shows what it has written.
+
+mod output;
+mod plan;
+mod remote;
+mod result;
+mod run;
+mod temporary_clone;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::num::NonZeroUsize;
+
+pub(crate) use output::{ResultStyle, describe_results};
+pub(crate) use plan::{Offer, PlanInput, SeriesPlan, SeriesRefusal, series_duration};
+use remote::SharedResults;
+pub(crate) use remote::{DropletResult, find_unreachable, run_on_all};
+pub use run::SeriesNews;
+pub use temporary_clone::TemporaryClone;
+
+use crate::control::scaling::OperationState;
+use crate::io::cloud::RebootMethod;
+use crate::io::ssh::RemoteCommand;
+use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role, Task, Verb};
+
+/// What a series does to each droplet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RollingWork {
+    Reboot(RebootMethod),
+    Command { command: RemoteCommand, batch_size: NonZeroUsize },
+}
+
+impl RollingWork {
+    fn batch_size(&self) -> usize {
+        match self {
+            Self::Reboot(_) => 1,
+            Self::Command { batch_size, .. } => batch_size.get(),
+        }
+    }
+
+    pub(crate) fn command(&self) -> Option<&RemoteCommand> {
+        if let Self::Command { command, .. } = self { Some(command) } else { None }
+    }
+
+    pub(crate) fn verb(&self) -> Verb {
+        match self {
+            Self::Reboot(RebootMethod::Graceful) => Task::Reboot.verb(),
+            Self::Reboot(RebootMethod::PowerCycle) => Task::PowerCycle.verb(),
+            Self::Command { .. } => Task::Command.verb(),
+        }
+    }
+}
+
+/// A droplet of a series, which keeps its name after it is gone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeriesDroplet {
+    pub id: DropletId,
+    pub name: String,
+}
+
+impl From<&Droplet> for SeriesDroplet {
+    fn from(droplet: &Droplet) -> Self {
+        Self { id: droplet.id, name: droplet.name.clone() }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SkippedDroplet {
+    pub droplet: SeriesDroplet,
+    /// The end of a sentence that starts with the name.
+    pub reason: &'static str,
+}
+
+/// The clones that are added before the first step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExtraClones {
+    /// These clones stay afterwards.
+    Lasting(usize),
+    /// One clone is removed again after a success.
+    Temporary,
+}
+
+/// What suggests that a step has broken its droplet, so that going on could break the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Damage {
+    RisenErrors,
+    FailedCheck,
+}
+
+/// A series, and how far it has come.
+#[derive(Debug, Clone)]
+pub struct RollingSeries {
+    pub work: RollingWork,
+    pub extra_clones: Option<ExtraClones>,
+    /// The droplets that are left. Those of a step that fails stay at the front.
+    pub waiting: VecDeque<SeriesDroplet>,
+    pub done: Vec<SeriesDroplet>,
+    pub(crate) skipped: Vec<SkippedDroplet>,
+    /// The reboots so far.
+    pub(crate) operations: Vec<OperationState>,
+    /// The reboot, or the recovery before it, that has ended the series.
+    pub failed: Option<OperationState>,
+    pub(crate) temporary_clone: Option<TemporaryClone>,
+    damage: Option<Damage>,
+    /// Whether the extra clones serve, so that the steps have begun.
+    has_started: bool,
+    results: SharedResults,
+}
+
+impl RollingSeries {
+    pub fn new(work: RollingWork) -> Self {
+        Self {
+            work,
+            extra_clones: None,
+            waiting: VecDeque::new(),
+            done: Vec::new(),
+            skipped: Vec::new(),
+            operations: Vec::new(),
+            failed: None,
+            temporary_clone: None,
+            damage: None,
+            has_started: false,
+            results: SharedResults::default(),
+        }
+    }
+
+    /// Returns the series for droplets that were chosen earlier, in their order.
+    pub(crate) fn line_up(
+        work: RollingWork,
+        chosen: &[SeriesDroplet],
+        observation: &Observation,
+    ) -> Self {
+        let mut series = Self::new(work);
+        for droplet in chosen {
+            match observation.member(droplet.id) {
+                Some(member) => series.add(member),
+                None => series.skip(droplet.clone(), GONE),
+            }
+        }
+        series
+    }
+
+    /// Adds a droplet at the end, or skips it.
+    pub fn add(&mut self, member: &Member) {
+        let droplet = SeriesDroplet::from(&member.droplet);
+        let reason = match self.work {
+            RollingWork::Reboot(_) => reason_not_to_reboot(Some(member)),
+            RollingWork::Command { .. } => None,
+        };
+        match reason {
+            Some(reason) => self.skip(droplet, reason),
+            None => self.waiting.push_back(droplet),
+        }
+    }
+
+    /// Names the droplets that a series of all droplets leaves out, before those that it skips.
+    pub(crate) fn name_others(&mut self, chosen: &[SeriesDroplet], observation: &Observation) {
+        let skipped = std::mem::take(&mut self.skipped);
+        let chosen: BTreeSet<DropletId> = chosen.iter().map(|droplet| droplet.id).collect();
+        for member in &observation.members {
+            if member.role == Role::Guest {
+                self.skip((&member.droplet).into(), "was not created by dropscale");
+            } else if !chosen.contains(&member.droplet.id) {
+                self.skip((&member.droplet).into(), "was added meanwhile");
+            }
+        }
+        self.skipped.extend(skipped);
+    }
+
+    fn skip(&mut self, droplet: SeriesDroplet, reason: &'static str) {
+        self.skipped.push(SkippedDroplet { droplet, reason });
+    }
+
+    /// Returns the waiting droplets by the steps in which they leave the load balancer.
+    pub(crate) fn batches(&self) -> Vec<Vec<DropletId>> {
+        let ids: Vec<DropletId> = self.waiting.iter().map(|droplet| droplet.id).collect();
+        ids.chunks(self.work.batch_size()).map(<[DropletId]>::to_vec).collect()
+    }
+
+    /// Returns the droplets of the running step, or of the next one.
+    pub(crate) fn next_batch(&self) -> impl Iterator<Item = &SeriesDroplet> {
+        self.waiting.iter().take(self.work.batch_size())
+    }
+}
+
+/// Returns members, given in the order of the cluster, in the order in which a series takes them. The base
+/// droplet comes last, because no snapshot can replace it.
+pub(crate) fn in_rolling_order<'a>(
+    work: &RollingWork,
+    members: impl IntoIterator<Item = &'a Member>,
+) -> Vec<SeriesDroplet> {
+    let mut members: Vec<&Member> = members.into_iter().collect();
+    match work {
+        RollingWork::Reboot(_) => members.sort_by_key(|member| member.role == Role::Base),
+        RollingWork::Command { .. } => members.reverse(),
+    }
+    members.into_iter().map(|member| (&member.droplet).into()).collect()
+}
+
+const GONE: &str = "is gone";
+
+fn reason_not_to_reboot(member: Option<&Member>) -> Option<&'static str> {
+    match member {
+        None => Some(GONE),
+        Some(member) if member.is_draining() => Some("is being removed"),
+        Some(member) if member.is_pending() => Some("was not in service yet"),
+        // After an interrupted reboot, recovery powers it on first.
+        Some(member) if member.is_off() && !member.is_rolling() => Some("is off"),
+        Some(_) => None,
+    }
+}

@@ -1,0 +1,314 @@
+//! What a series would do, and the clones that the cluster lacks for it.
+//!
+//! A cluster whose base droplet is retired often has one clone that serves alone, and could never run a
+//! series from a script. There, `--yes` accepts one temporary clone.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+
+use super::{ExtraClones, RollingSeries, RollingWork};
+use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
+use crate::control::scaling::{Change, Plan, PlanOptions, RollingTask, after_addition};
+use crate::control::worker::Evaluation;
+use crate::control::worker::driver::turn::REFRESHES_FOR_AUTOSCALING;
+use crate::io::cloud::RebootMethod;
+use crate::model::cluster::{
+    Advice, ClusterSpec, DropletId, Member, Observation, RETURN_TIME, ToAdvice, advise,
+    round_estimate,
+};
+use crate::model::policy::{Policy, Refusal, RemainingLoad};
+
+/// What a series is planned on.
+#[derive(Clone, Copy)]
+pub(crate) struct PlanInput<'a> {
+    pub evaluation: &'a Evaluation,
+    pub spec: &'a ClusterSpec,
+    /// The policy before the schedule and temporary limits.
+    pub configured: &'a Policy,
+    pub options: PlanOptions<'a>,
+}
+
+pub(crate) struct SeriesPlan {
+    /// The reboots as one plan. A command has none.
+    pub reboots: Option<Plan>,
+    /// The overload that stops the series before its first step.
+    pub overload: Option<Overload>,
+    /// A warning that a step would strain the other droplets.
+    pub load_warning: Option<Advice>,
+    /// How long the series usually takes, apart from a command itself.
+    pub duration: Duration,
+}
+
+/// Why a series cannot start.
+pub(crate) enum SeriesRefusal {
+    /// Every droplet is skipped, for these reasons.
+    Empty(String),
+    /// The cluster could spare fewer droplets at a time.
+    LargeBatch(Refusal),
+    Step(Refusal),
+}
+
+impl SeriesRefusal {
+    pub fn explain(&self, observation: &Observation) -> Advice {
+        match self {
+            Self::Empty(why) => why.into(),
+            Self::LargeBatch(refusal) => advise!("{}, or use a smaller --batch", refusal),
+            Self::Step(refusal) => refusal.explain(observation),
+        }
+    }
+}
+
+/// The clones that the cluster lacks for a series.
+pub(crate) struct Shortage {
+    pub reason: Advice,
+    clones: ExtraClones,
+}
+
+/// The addition that ends a shortage.
+pub(crate) struct Offer {
+    pub reason: Advice,
+    pub clones: ExtraClones,
+    pub addition: Plan,
+}
+
+impl Shortage {
+    /// Plans the addition. A limit that only allows a part of it is a refusal.
+    pub fn plan_addition(&self, input: PlanInput<'_>) -> Result<Offer, Refusal> {
+        let count = match self.clones {
+            ExtraClones::Lasting(count) => count,
+            ExtraClones::Temporary => 1,
+        };
+        let Evaluation { observation, policy, .. } = input.evaluation;
+        let mut addition =
+            Change::Up(count).plan(observation, input.spec, policy, input.options)?;
+        match addition.limit.take() {
+            Some(limit) => Err(limit),
+            None => Ok(Offer { reason: self.reason.clone(), clones: self.clones, addition }),
+        }
+    }
+}
+
+impl Offer {
+    pub fn is_temporary(&self) -> bool {
+        self.clones == ExtraClones::Temporary
+    }
+
+    /// Returns what a plan has to say about a temporary clone.
+    pub fn warnings(&self) -> Vec<Advice> {
+        let names = self.addition.new_names().join(", ");
+        let mut warnings = vec![advise!(
+            "{}, so the temporary clone {names} is added first, and removed after a success",
+            self.reason
+        )];
+        warnings.extend(self.addition.warnings.texts());
+        warnings
+    }
+
+    /// Says what becomes of clones that stay.
+    pub fn describe_afterwards(&self) -> String {
+        let them = if self.addition.droplet_count() == 1 { "it" } else { "them" };
+        format!("The series skips {them}, and does not remove {them} afterwards.")
+    }
+}
+
+impl RollingSeries {
+    /// Plans every step, after the offered clones. If one step would be refused, none starts.
+    pub(crate) fn plan(
+        &self,
+        offer: Option<&Offer>,
+        input: PlanInput<'_>,
+    ) -> Result<SeriesPlan, SeriesRefusal> {
+        let current = &*input.evaluation.observation;
+        let grown = offer.map(|offer| after_addition(&offer.addition, current, input.spec));
+        let start = grown.as_ref().unwrap_or(current);
+        let batches = self.batches();
+
+        let mut plan = SeriesPlan {
+            reboots: None,
+            overload: None,
+            load_warning: None,
+            duration: series_duration(batches.len(), current, input.spec),
+        };
+        match self.work {
+            RollingWork::Reboot(method) => {
+                plan.reboots = Some(self.plan_reboots(method, start, input)?);
+            }
+            RollingWork::Command { .. } => check_batches(&batches, start, input)?,
+        }
+
+        match offer {
+            Some(offer) if offer.is_temporary() => {
+                if let Some(reboots) = &mut plan.reboots {
+                    reboots.warnings.extend(offer.warnings());
+                    reboots.requests = [&offer.addition.requests[..], &reboots.requests].concat();
+                }
+            }
+            Some(_) => {}
+            None => {
+                if !self.is_single_command() {
+                    plan.overload = find_overload(&batches, input);
+                }
+                plan.load_warning = self.load_warning(&batches, input.evaluation);
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Returns true for a command on one droplet. Like a single reboot, that is the user's decision,
+    /// and waits for no turn.
+    pub(crate) fn is_single_command(&self) -> bool {
+        self.work.command().is_some() && self.waiting.len() == 1 && self.done.is_empty()
+    }
+
+    /// Returns the clones that `min` or the load asks for.
+    pub(crate) fn shortage(&self, input: PlanInput<'_>) -> Option<Shortage> {
+        let batches = self.batches();
+        let for_minimum = clones_for_minimum(&batches, input.evaluation);
+        if let Some(overload) = find_overload(&batches, input) {
+            let clones = ExtraClones::Lasting(overload.clones.max(for_minimum));
+            return Some(Shortage { reason: overload.reason(), clones });
+        }
+        if for_minimum == 0 {
+            return None;
+        }
+        let reason = describe_minimum(input.evaluation);
+        Some(Shortage { reason, clones: ExtraClones::Lasting(for_minimum) })
+    }
+
+    /// Returns the shortage that `--yes` ends with a temporary clone.
+    pub(crate) fn temporary_shortage(&self, evaluation: &Evaluation) -> Option<Shortage> {
+        let observation = &evaluation.observation;
+        let is_needed = observation.load_balancer.is_some()
+            && observation.retired_base().is_some()
+            && clones_for_minimum(&self.batches(), evaluation) == 1;
+        if !is_needed {
+            return None;
+        }
+        Some(Shortage { reason: describe_minimum(evaluation), clones: ExtraClones::Temporary })
+    }
+
+    fn plan_reboots(
+        &self,
+        method: RebootMethod,
+        start: &Observation,
+        input: PlanInput<'_>,
+    ) -> Result<Plan, SeriesRefusal> {
+        let PlanInput { evaluation, spec, options, .. } = input;
+        let mut plans = Vec::new();
+        for droplet in &self.waiting {
+            let change = Change::RebootInSeries(droplet.id, method);
+            let plan = change.plan(start, spec, &evaluation.policy, options);
+            plans.push(plan.map_err(SeriesRefusal::Step)?);
+        }
+        let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
+            let mut sentences = vec!["there is no droplet to reboot".to_owned()];
+            sentences.extend(self.describe_skipped());
+            return Err(SeriesRefusal::Empty(sentences.join(". ")));
+        };
+
+        let is_checked = spec.has_load_balancer() || spec.has_own_checks();
+        let promise = if is_checked { ", each healthy again before the next" } else { "" };
+        plan.text.prepend(format!("One at a time{promise}:"));
+        plan.add_reservation();
+        for skipped in &self.skipped {
+            plan.warnings
+                .push(format!("{} is skipped: it {}", skipped.droplet.name, skipped.reason));
+        }
+        Ok(plan)
+    }
+
+    /// Warns if taking a batch out would strain the rest. The plan of a reboot has the CPU already.
+    fn load_warning(&self, batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Advice> {
+        let Evaluation { observation, policy, assessment, .. } = evaluation;
+        let of_limit = batches.iter().find_map(|it| assessment.limit_warning(it, observation));
+        if of_limit.is_some() || self.work.command().is_none() {
+            return of_limit.map(|warning| warning.to_advice());
+        }
+
+        let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
+        let highest =
+            loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?;
+        Some(highest.warning()?.to_advice())
+    }
+}
+
+/// Returns how long a series of reboots or commands usually takes, with the waits between its steps.
+pub(crate) fn series_duration(
+    steps: usize,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Duration {
+    let steps = u32::try_from(steps).unwrap_or(u32::MAX);
+    let mut total = RETURN_TIME * steps;
+    if observation.scaled_by().is_some() {
+        let pause = observation.refresh_interval(spec.timing.poll) * REFRESHES_FOR_AUTOSCALING;
+        total += pause * steps.saturating_sub(1);
+    }
+    // After its first step, a series waits for the next sample of the responses.
+    if observation.counts_responses() {
+        total += spec.timing.metrics_step;
+    }
+    round_estimate(total)
+}
+
+/// Refuses if any batch could not leave the load balancer.
+fn check_batches(
+    batches: &[Vec<DropletId>],
+    observation: &Observation,
+    input: PlanInput<'_>,
+) -> Result<(), SeriesRefusal> {
+    // Each batch lets interrupted operations be finished first, so they are no reason to refuse.
+    if observation.unfinished().chain(observation.on_their_way()).next().is_some() {
+        return Ok(());
+    }
+
+    let policy = input.configured.in_force(observation);
+    for batch in batches {
+        let task = RollingTask { droplets: batch.clone(), run: Arc::new(|_| ready(true).boxed()) };
+        match Change::Roll(task).plan(observation, input.spec, &policy, input.options) {
+            Ok(_) => {}
+            Err(refusal @ Refusal::NoneToSpare { .. }) if batch.len() > 1 => {
+                return Err(SeriesRefusal::LargeBatch(refusal));
+            }
+            Err(refusal) => return Err(SeriesRefusal::Step(refusal)),
+        }
+    }
+    Ok(())
+}
+
+fn find_overload(batches: &[Vec<DropletId>], input: PlanInput<'_>) -> Option<Overload> {
+    // The series waits for other operations, which may add droplets.
+    let PlanInput { evaluation, spec, configured, .. } = input;
+    let observation = &evaluation.observation;
+    if observation.lock().is_some() || observation.members.iter().any(Member::is_unfinished) {
+        return None;
+    }
+
+    let step =
+        RollingStep { droplets: batches.first()?, purpose: Purpose::Work, previous_at: None };
+    match turn(step, &evaluation.decision, evaluation.situation(spec), configured) {
+        Turn::Stop(overload) => Some(overload),
+        _ => None,
+    }
+}
+
+fn describe_minimum(evaluation: &Evaluation) -> Advice {
+    format!("fewer droplets than the minimum of {} would serve", evaluation.policy.min.max(1))
+        .into()
+}
+
+/// Returns how many more droplets have to serve, so that each batch can be taken out.
+fn clones_for_minimum(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> usize {
+    let min = evaluation.policy.min.max(1);
+    let serving: BTreeSet<DropletId> =
+        evaluation.observation.serving().map(|member| member.droplet.id).collect();
+    let leaving = batches.iter().map(|it| it.iter().filter(|id| serving.contains(id)).count());
+    match leaving.max() {
+        None | Some(0) => 0,
+        Some(most) => min.saturating_sub(serving.len() - most),
+    }
+}
