@@ -140,10 +140,12 @@ impl FindingGroup<'_> {
             FindingKind::Detached | FindingKind::TakenOut => {
                 self.or_remove(self.with_command(format!("put {them} back")))
             }
-            FindingKind::Outdated => {
-                let release = command.cloned().map_or(Remedy::Release, Remedy::Command);
-                Advice::default().run(release).then(format!(" to replace {them}"))
-            }
+            FindingKind::Outdated => match command {
+                Some(release) => Advice::default()
+                    .run(Remedy::Command(release.clone()))
+                    .then(format!(" to replace {them}")),
+                None => "a release replaces no clone that is out, off or protected".into(),
+            },
             FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
