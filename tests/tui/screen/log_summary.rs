@@ -94,6 +94,38 @@ fn what_the_logs_have_found_is_on_every_tab_until_the_droplet_is_out() {
     screen.expect_absent("fails 80%");
 }
 
+/// Lets a minute pass, in which this many of 1,000 requests fail.
+fn pass_minute(screen: &mut Screen, server_errors: f64) {
+    let minute = jiff::SignedDuration::from_mins(1);
+    screen.update(|state| {
+        state.clock_offset = Some(state.clock_offset.unwrap_or_default() + minute);
+        state.clusters[0].next_refresh = None;
+        let seen = observation_mut(&mut state.clusters[0]);
+        seen.at += minute;
+        let all = 1000.0;
+        let step =
+            dropscale::cluster::Responses { at: seen.at, all, server_errors, ..Default::default() };
+        seen.responses = Some(vec![step]);
+    });
+}
+
+#[test]
+fn what_the_logs_have_found_lasts_as_long_as_the_same_errors() {
+    let mut screen = page();
+    screen.keys("i");
+    for _ in 0..30 {
+        pass_minute(&mut screen, 200.0);
+        screen.expect("web002 fails");
+    }
+
+    for _ in 0..20 {
+        pass_minute(&mut screen, 0.0);
+    }
+    pass_minute(&mut screen, 200.0);
+    screen.expect("20% of requests fail");
+    screen.expect_absent("web002 fails");
+}
+
 #[test]
 fn another_selection_comes_before_the_suspect() {
     let mut screen = page();
