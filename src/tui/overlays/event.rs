@@ -78,10 +78,29 @@ impl EventDetails {
         for event in &self.related {
             let time =
                 Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
-            lines.push(Line::from(vec![time, context.complete(event.text()).into()]));
+            let mut text = context.complete(event.text());
+            if matches!(event.kind, EventKind::OperationStarted { .. }) && self.has_counts() {
+                text = without_counts(&text);
+            }
+            lines.push(Line::from(vec![time, text.into()]));
         }
         lines.into_iter().map(|line| context.highlight(line)).collect()
     }
+
+    /// Returns true if the text counts the droplets itself. It counts all of them, while the reason of
+    /// a start only counts those that serve.
+    fn has_counts(&self) -> bool {
+        self.text.plain().contains(" → ")
+    }
+}
+
+/// Removes a clause such as `6 → 8: `.
+fn without_counts(text: &str) -> String {
+    let is_number = |word: &str| word.parse::<usize>().is_ok();
+    let has_counts = |clause: &&str| {
+        clause.split_once(" → ").is_some_and(|(from, to)| is_number(from) && is_number(to))
+    };
+    text.split(": ").filter(|clause| !has_counts(clause)).collect::<Vec<_>>().join(": ")
 }
 
 impl View for EventDetails {
