@@ -8,6 +8,7 @@ use crossterm::event::{Event, KeyCode};
 use dropscale::app::commands::parse_palette;
 use dropscale::tui::App;
 use dropscale::tui::fixtures::{self, Fixture};
+use dropscale::tui::job::{Job, JobEnd, JobKind, JobOutput};
 use ratatui::backend::TestBackend;
 use ratatui::{Frame, Terminal};
 
@@ -38,6 +39,46 @@ fn main() {
 
     let ratio = measure_press(1000).div_duration_f64(measure_press(100));
     println!("a press of d in its dialog, 1,000 droplets: {ratio:.1} × the time for 100");
+
+    println!("a key in a pane of 10,000 lines, 1,000 droplets: {:?}", measure_pane());
+    for (name, start, key) in [
+        ("a mark", "", ' '),
+        ("a letter of the palette", ":reboot ", 'w'),
+        ("a key in the dialog of `:reboot --all`", ":reboot --all\n", 'j'),
+    ] {
+        println!("{name}, 1,000 droplets: {:?}", measure_key(start, key));
+    }
+}
+
+/// Returns the mean time of scrolling a long text by a page, with its frame.
+fn measure_pane() -> Duration {
+    let state = Fixture::new(1000).build();
+    let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
+    app.open_job(&Job::new("info", JobKind::Command(Vec::new())));
+    let line = format!("\x1b[1mweb001\x1b[0m: {}\n", "some words ".repeat(25));
+    let text = Arc::new(line.repeat(10_000));
+    app.show_job(JobOutput { text, progress: None, end: Some(JobEnd::Done) });
+
+    let mut keys = [KeyCode::PageDown, KeyCode::End, KeyCode::PageUp, KeyCode::Home].iter().cycle();
+    measure(|frame| {
+        app.handle_input(&Event::Key(keys.next().copied().unwrap_or(KeyCode::Home).into()));
+        app.draw(frame);
+    })
+}
+
+/// Returns the mean time of a key and of Backspace after it, each with its frame.
+fn measure_key(start: &str, key: char) -> Duration {
+    let state = Fixture::new(1000).max(1000).build();
+    let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
+    for key in start.chars() {
+        let code = if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) };
+        app.handle_input(&Event::Key(code.into()));
+    }
+    let mut keys = [KeyCode::Char(key), KeyCode::Backspace].into_iter().cycle();
+    measure(|frame| {
+        app.handle_input(&Event::Key(keys.next().unwrap_or(KeyCode::Backspace).into()));
+        app.draw(frame);
+    })
 }
 
 /// Returns the mean time of a press of `d` in the open dialog, with its frame.

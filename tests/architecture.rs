@@ -231,7 +231,6 @@ fn the_list_of_all_columns_lacks_only_the_name() {
 /// flags, or knows a cluster.
 const PLAIN_COMMANDS: &[(&str, usize)] = &[
     ("app/commands/command_line/help.rs", 1),
-    ("app/commands/command_line/palette.rs", 1),
     ("app/commands/without_cluster/man.rs", 2),
     ("app/service/alerts/current.rs", 1),
     ("app/service/metrics.rs", 1),

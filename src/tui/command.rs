@@ -1,5 +1,6 @@
 //! The CLI commands that can also be typed into the command palette.
 
+use super::overlays::{RunRequest, SeriesRequest};
 use super::view::{Context, Effect, Task};
 use crate::config::When;
 use crate::config::keymap::KeyAction;
@@ -26,6 +27,12 @@ pub enum Request {
         filter: Option<String>,
     },
     Ssh(DropletId),
+    /// Asks whether to reboot droplets, or to run a command on them, in turn.
+    Series(SeriesRequest),
+    /// Asks whether to run a command on droplets at once.
+    Run(RunRequest),
+    /// Shows the text of a command that only reads, given the words of its line.
+    Show(Vec<String>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

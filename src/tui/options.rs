@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::tz::TimeZone;
 
 use super::demo::DemoVersions;
+use super::job::JobRunner;
 use super::terminal::Multiplexer;
 use super::theme::appearance::{Appearance, ThemeChoice};
 use super::{Colors, Theme};
@@ -55,6 +56,25 @@ pub struct Options {
     pub demo_versions: DemoVersions,
     /// The flags of this program that suggested commands repeat, each after a space.
     pub command_flags: CommandFlags,
+    /// Runs the commands whose text a pane shows.
+    pub jobs: Option<Arc<dyn JobRunner>>,
+    /// The line that starts the person's editor.
+    pub editor: Result<String, NoEditor>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoEditor {
+    NotSet,
+    /// A rule of sudo may only allow dropscale, and an editor can start any program.
+    UnderSudo,
+}
+
+fn find_editor(variable: impl Fn(&str) -> Option<String>) -> Result<String, NoEditor> {
+    if variable("SUDO_USER").or_else(|| variable("SUDO_UID")).is_some() {
+        return Err(NoEditor::UnderSudo);
+    }
+    let mut lines = ["VISUAL", "EDITOR"].into_iter().filter_map(variable);
+    lines.find(|line| !line.trim().is_empty()).ok_or(NoEditor::NotSet)
 }
 
 impl Options {
@@ -107,6 +127,8 @@ impl Options {
             demo_samples: None,
             demo_versions: DemoVersions::default(),
             command_flags: CommandFlags::default(),
+            jobs: None,
+            editor: find_editor(&variable),
         }
     }
 }

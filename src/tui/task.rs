@@ -1,5 +1,8 @@
 //! What the interface does outside of the screen.
 
+use std::path::PathBuf;
+
+use super::job::Job;
 use super::{LiveRequest, LogRequest};
 use crate::control::worker::Command;
 use crate::model::cluster::Droplet;
@@ -17,6 +20,14 @@ pub enum Task {
     },
     /// Opens an SSH session.
     Ssh(Box<Droplet>),
+    /// Opens the configuration with the line of an editor, and then shows what has changed.
+    EditConfig {
+        editor: String,
+        file: PathBuf,
+    },
+    /// Starts a job in place of the running one, and shows its pane.
+    StartJob(Job),
+    CancelJob,
     /// Reads these logs from now on, or none.
     ReadLogs(Option<LogRequest>),
     /// Reads these live samples from now on, or none.

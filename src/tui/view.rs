@@ -15,7 +15,10 @@ use super::command::CommandParser;
 use super::export::Records;
 use super::feeds::replay_feed::RecordedPast;
 use super::headline::LogFinding;
+use super::job::ShownJob;
 use super::live::Live;
+use super::marks::Marks;
+use super::pages::OutputSource;
 use super::tab::Tab;
 pub use super::task::Task;
 use super::widgets::highlight_commands;
@@ -98,6 +101,16 @@ pub trait View {
     /// Like [`Self::selection`], but only while keys act on that droplet.
     fn shown_selection(&self) -> Option<DropletId> {
         self.selection().filter(|id| self.droplet() == Some(*id))
+    }
+
+    /// Returns true if the droplet under the cursor can be marked here.
+    fn can_mark(&self) -> bool {
+        false
+    }
+
+    /// Returns whose text the view shows, if it is the pane for that.
+    fn output(&self) -> Option<OutputSource> {
+        None
     }
 
     fn visible_droplets(&self) -> Vec<DropletId> {
@@ -193,6 +206,11 @@ pub struct Context<'a> {
     pub(crate) own_removals: &'a BTreeMap<usize, Nonce>,
     /// The configuration as it was last read. The demo has none.
     pub(crate) config: Option<&'a Config>,
+    pub(crate) job: Option<&'a ShownJob>,
+    /// What `:output` shows.
+    pub(crate) last_output: Option<OutputSource>,
+    /// The lines that were run from the palette, the newest last.
+    pub(crate) palette_lines: &'a [String],
 }
 
 impl<'a> Context<'a> {
@@ -315,6 +333,8 @@ pub struct Settings {
     /// the oldest.
     pub(crate) sort: Option<Column>,
     pub(crate) is_reversed: bool,
+    /// The marked droplets, by the index of their cluster.
+    pub(crate) marks: BTreeMap<usize, Marks>,
 }
 
 impl Settings {
@@ -402,6 +422,12 @@ pub enum Effect {
     Sort(Column),
     /// Shows or hides a column.
     ToggleColumn(Column),
+    /// Replaces the marks of the cluster.
+    SetMarks(Marks),
+    /// Opens the pane with this text.
+    ShowOutput(OutputSource),
+    /// Keeps a line of the palette, which then suggests it.
+    Remember(String),
     /// Shows a short message.
     Toast(Level, String),
     /// Does something outside of the screen.

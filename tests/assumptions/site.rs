@@ -10,6 +10,7 @@ use std::time::Duration;
 use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::ScalingRecord;
 use dropscale::control::doctor::{Facts, KeyNeed, Program, diagnose};
+use dropscale::io::ssh::RemoteShell;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
@@ -148,6 +149,12 @@ impl Site {
             self.cloud.hooks(),
             Setup { focus: None, range: Duration::ZERO, ..setup },
         )
+    }
+
+    /// Starts the control loop of an interface that scales, and whose commands run in this shell.
+    pub fn start_interface(&self, shell: Arc<dyn RemoteShell>) -> Handle {
+        let setup = Setup::new(vec![self.setup.clone()], self.nonces.clone());
+        start(self.cloud.clone(), self.cloud.hooks(), Setup { shell, ..setup })
     }
 
     /// Runs the service until `story` has ended. Returns its notifications, as `event: message`.

@@ -6,6 +6,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossterm::event::KeyCode;
 use dropscale::app::commands::VirtualDemo;
 use dropscale::simulator::Scenario;
 use dropscale::tui::task::Task;
@@ -16,6 +17,8 @@ use regex::Regex;
 
 use super::project;
 use crate::random::advice::figures::find_disagreement;
+use crate::random::advice::headline::typed_lines;
+use crate::random::advice::person::find_refusal;
 use crate::tui::screen::Screen;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +48,7 @@ async fn play_from(now: Timestamp, seed: u64, keys: &[(u64, &str)], length_s: u6
     let mut screens = Vec::new();
     for second in 1..=length_s {
         tokio::time::sleep(SECOND).await;
+        screen.app.stop_time_at(tokio::time::Instant::now().into_std());
         screen.app.show_state(Arc::clone(&worker.state.borrow()));
         screen.draw();
 
@@ -137,9 +141,98 @@ async fn each_key_of_the_demo_tells_a_short_story() {
         (FIRST_KEY_S + 35, "Vi"),
         (FIRST_KEY_S + 75, "CCy"),
         (FIRST_KEY_S + 78, "y"),
-        (FIRST_KEY_S + 100, "??"),
+        (FIRST_KEY_S + 95, "g "),
+        (FIRST_KEY_S + 97, "j"),
+        (FIRST_KEY_S + 98, " "),
+        (FIRST_KEY_S + 100, "b"),
+        (FIRST_KEY_S + 102, "y"),
+        (FIRST_KEY_S + 160, "??"),
     ];
-    check_story("tour", &remedy, FIRST_KEY_S + 105).await;
+    check_story("tour", &remedy, FIRST_KEY_S + 165).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn whatever_the_demo_advises_to_type_is_accepted() {
+    let VirtualDemo { worker, options } =
+        start(DEFAULT_SEED, fixtures::now(), fixtures::options()).await;
+    let mut screen =
+        Screen::of_published((**worker.state.borrow()).clone(), options.clone(), (200, 40));
+    let mut has_outdated_clone = false;
+    for second in 1..=FIRST_KEY_S + 150 {
+        tokio::time::sleep(SECOND).await;
+        let state = Arc::clone(&worker.state.borrow());
+        screen.app.show_state(Arc::clone(&state));
+        screen.draw();
+        // A release leaves the clone alone that was taken out.
+        let keys = [(FIRST_KEY_S, "jjDy"), (FIRST_KEY_S + 20, "vw")];
+        let due = keys.iter().filter(|(at_s, _)| *at_s == second);
+        for task in due
+            .flat_map(|(_, keys)| keys.chars())
+            .flat_map(|key| screen.keys(&key.to_string()))
+            .collect::<Vec<_>>()
+        {
+            if let Task::Send(command) = task {
+                worker.commands.send(command).await.unwrap();
+            }
+        }
+
+        let text = screen.text();
+        has_outdated_clone |= text.contains("runs another version");
+        for line in typed_lines(text.lines().flat_map(|row| row.split('│'))) {
+            assert_eq!(find_refusal(&line, &state, options.clone()), None, "{line}\n{text}");
+        }
+    }
+    assert!(has_outdated_clone, "{}", screen.text());
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_rollback_says_that_fewer_droplets_serve_meanwhile() {
+    let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t")];
+    let dialog = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 111).await.pop().unwrap();
+    assert!(dialog.contains("The bad version leaves before its successors serve"), "{dialog}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_new_version_is_no_suspect_before_its_canary_serves() {
+    let release_s = 30;
+    let screens = play(DEFAULT_SEED, &[(3, "F"), (release_s, "vi")], release_s + 3).await;
+    assert!(screens.last().unwrap().contains("Releasing"), "{}", screens.last().unwrap());
+    for screen in &screens {
+        assert!(!screen.contains("new version may be"), "{screen}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_details_of_a_scaling_have_one_count_while_a_clone_is_out() {
+    let keys = [(1, "jjDy"), (40, "e")];
+    let VirtualDemo { worker, options } =
+        start(DEFAULT_SEED, fixtures::now(), fixtures::options()).await;
+    let mut screen = Screen::of_published((**worker.state.borrow()).clone(), options, (120, 50));
+    for second in 0..=40 {
+        tokio::time::sleep(SECOND).await;
+        screen.app.show_state(Arc::clone(&worker.state.borrow()));
+        screen.draw();
+        for (_, keys) in keys.iter().filter(|(at_s, _)| *at_s == second) {
+            if let [Task::Send(command)] = &screen.keys(keys)[..] {
+                worker.commands.send(command.clone()).await.unwrap();
+            }
+        }
+    }
+
+    let mut starts = 0;
+    for _ in 0..8 {
+        screen.press(KeyCode::Enter);
+        starts += screen.text().matches("Scale-up started: ").count();
+        let has_own_counts = Regex::new("started: [0-9]+ → ").unwrap();
+        assert!(!has_own_counts.is_match(&screen.text()), "{}", screen.text());
+        screen.press(KeyCode::Esc);
+        screen.keys("j");
+    }
+    assert!(starts > 0, "{}", screen.text());
 }
 
 #[tokio::test(start_paused = true)]

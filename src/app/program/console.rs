@@ -11,6 +11,7 @@ use serde_json::ser::{PrettyFormatter, Serializer};
 use serde_json::{Value, json};
 use tracing::Level;
 
+use super::capture::Capture;
 use super::exit::{Exit, Failure};
 use super::printable::{escape_controls, escape_except};
 use super::printer::{Printer, Stream};
@@ -41,6 +42,8 @@ pub struct Console {
     printer: Option<&'static Printer>,
     /// The screen that writes output to a terminal, and shows the progress of long work below it.
     screen: Option<&'static Screen>,
+    /// Takes the place of both streams, for the pane of the interface.
+    capture: Option<&'static Capture>,
 }
 
 /// The messages that are printed to standard error.
@@ -184,6 +187,23 @@ impl Console {
             err_is_terminal,
             printer: None,
             screen: None,
+            capture: None,
+        }
+    }
+
+    /// Returns a console that prints what a terminal would get, and never asks.
+    pub(crate) fn captured(capture: &'static Capture, style: Style) -> Self {
+        Self {
+            format: OutputFormat::Text,
+            is_yaml: false,
+            style,
+            can_ask: false,
+            messages: Messages::Progress,
+            out_is_terminal: true,
+            err_is_terminal: true,
+            printer: None,
+            screen: None,
+            capture: Some(capture),
         }
     }
 
@@ -237,9 +257,10 @@ impl Console {
 
     /// Shows a line until the returned guard is dropped, if progress is changed in place.
     pub(crate) fn activity(self, text: &str, expected: Option<Duration>) -> Activity {
-        match self.live_screen() {
-            Some(screen) => screen.start_activity(text, expected),
-            None => Activity::hidden(),
+        match (self.live_screen(), self.capture) {
+            (Some(screen), _) => screen.start_activity(text, expected),
+            (None, Some(capture)) => Activity::captured(capture, text),
+            (None, None) => Activity::hidden(),
         }
     }
 
@@ -271,6 +292,8 @@ impl Console {
     pub(crate) fn status(self, text: &str) {
         if self.has_board() {
             self.board(|board| board.set_status(text));
+        } else if let Some(capture) = self.capture {
+            capture.set_progress(Some(text));
         } else {
             self.note(text);
         }
@@ -349,6 +372,10 @@ impl Console {
     }
 
     fn send(self, stream: Stream, text: String) -> io::Result<()> {
+        if let Some(capture) = self.capture {
+            capture.print(&text);
+            return Ok(());
+        }
         let is_terminal = match stream {
             Stream::Out => self.out_is_terminal,
             Stream::Err => self.err_is_terminal,
@@ -455,7 +482,7 @@ impl Console {
             if level == Level::ERROR { ("error", Ink::Bad) } else { ("warning", Ink::Warning) };
         // A name in the message must not even bring one of our own colours.
         let text = &escape_controls(text);
-        if !self.is_live() {
+        if !self.is_live() && self.capture.is_none() {
             // The journal needs the priority on each line.
             let priority = Stream::Err.priority(level);
             return format!("{priority}{word}: {}", text.replace('\n', &format!("\n{priority}")));

@@ -83,6 +83,33 @@ impl Opened {
         }
     }
 
+    /// Like [`Self::find`], with a session that is open already.
+    pub async fn find_in_session(
+        wanted: Lookup<'_>,
+        session: Session,
+        console: Console,
+    ) -> Result<Self, Failure> {
+        match wanted {
+            Lookup::Cluster | Lookup::ClusterOrAccount => Ok(Self::Cluster(Box::new(session))),
+            Lookup::Account => {
+                Self::find_in_account(wanted, Unconfigured::beside(&session), console).await
+            }
+            Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {
+                let group = find_beside_clusters(&session, name, wanted, console).await?;
+                Ok(Self::Group(Box::new(group)))
+            }
+        }
+    }
+
+    /// Like [`Self::find`], with an account that is open already.
+    pub async fn find_in_account(
+        wanted: Lookup<'_>,
+        account: Unconfigured,
+        console: Console,
+    ) -> Result<Self, Failure> {
+        Ok(Self::Group(Box::new(find_in_account(account, wanted, None, console).await?)))
+    }
+
     pub fn subject(&self) -> Subject<'_> {
         match self {
             Self::Cluster(session) => Subject::Cluster(session),

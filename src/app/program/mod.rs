@@ -3,6 +3,7 @@
 //! own log (`diagnostics`), and the documents for other programs (`json`).
 
 pub mod auto;
+pub mod capture;
 pub mod cluster_flags;
 pub mod config_watch;
 pub mod console;

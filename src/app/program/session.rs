@@ -31,6 +31,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A configuration and a client for its account.
+#[derive(Clone)]
 pub struct Session {
     pub config: Config,
     /// The origin of the token, for messages.
@@ -121,6 +122,25 @@ impl Session {
             journal_writer,
             cache_folder,
         })
+    }
+
+    /// Returns the session of a simulated account, which stores nothing.
+    pub fn of_demo(config: Config, client: Arc<Client>, global: &Global) -> Self {
+        let hooks = Arc::new(ConfiguredHooks::new(config.ssh.clone()));
+        Self {
+            token_origin: "the demo".to_owned(),
+            doctl_context: None,
+            cloud: Arc::new(ConsistentCloud::new(client.clone(), &config.cluster().spec.timing)),
+            final_logs: Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), None)),
+            hooks,
+            recorder: None,
+            dry_run: global.dry_run,
+            command_flags: ClusterFlags::default(),
+            journal_writer: None,
+            cache_folder: None,
+            config,
+            client,
+        }
     }
 
     /// The journal writer, unless `journal = false` is set.

@@ -30,6 +30,7 @@ const YIELDING: &str = "the metrics are unknown, because half of the token's req
                         in a minute";
 
 /// An account for which no cluster is configured.
+#[derive(Clone)]
 pub struct Unconfigured {
     pub config: Config,
     pub client: Arc<Client>,

@@ -25,6 +25,7 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
                 lines.push(describe(shown, cluster, before));
             }
         }
+        lines.extend(describe_series(cluster, before));
         let Some(operation) = cluster.running_change() else {
             lines.extend(describe_arrivals(cluster, before));
             continue;
@@ -37,6 +38,24 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
         }
     }
     lines.extend(not_carried_out(before, after));
+    lines
+}
+
+/// Describes the step that a series was at, and how to go on with the droplets that are left.
+fn describe_series(cluster: &ClusterState, state: &AppState) -> Vec<Advice> {
+    let (Some(running), Some(observation)) = (cluster.running_series(), cluster.observation())
+    else {
+        return Vec::new();
+    };
+    let series = &running.series;
+    let mut lines = Vec::from_iter(running.running_step().map(|it| describe(it, cluster, state)));
+    if series.waiting.is_empty() || state.demo {
+        return lines;
+    }
+
+    let rest = series.command_for_rest(observation);
+    let advice = advise!("The series in {} has stopped. To go on, run {}", cluster.spec.name, rest);
+    lines.push(advice.with_flags(&cluster_flag(state, cluster)));
     lines
 }
 
@@ -105,6 +124,7 @@ pub fn not_sent(command: &Command, state: &AppState) -> Option<Advice> {
         Command::Replace { cluster, confirmed } => {
             (cluster, WaitingChange::Replacement(*confirmed).kind().words().name)
         }
+        Command::Series { cluster, .. } => (cluster, "the series"),
         Command::PutBack { cluster, .. } => (cluster, "putting a clone back"),
         Command::Auto { cluster, on: true } => (cluster, "autoscaling"),
         _ => return None,

@@ -9,6 +9,8 @@ pub enum KeyAction {
     Operate(KeyOperation),
     /// Replaces the selected clone, which takes two operations.
     Replace,
+    /// Marks the droplet under the cursor for a series or a command, or removes its mark.
+    Mark,
     ToggleAuto,
     /// Pauses or resumes autoscaling on every machine, from the autoscaling dialog.
     PauseAuto,
@@ -107,6 +109,7 @@ impl KeyAction {
             Self::Operate(KeyOperation::Reboot) => "reboot",
             Self::Operate(KeyOperation::PowerCycle) => "power-cycle",
             Self::Replace => "replace",
+            Self::Mark => "mark",
             Self::ToggleAuto => "autoscaling",
             Self::PauseAuto => "pause",
             Self::Limits => "limits",
@@ -151,12 +154,12 @@ impl KeyAction {
             Self::PreviousCluster => "previous cluster",
             Self::Cluster(_) => "cluster",
             Self::MoreLoad | Self::LessLoad => "traffic",
-            Self::CrashDroplet => "crash",
-            Self::BreakDroplet => "break",
+            Self::CrashDroplet => "crash droplet",
+            Self::BreakDroplet => "break app",
             Self::Runaway => "runaway",
             Self::ToggleOutage => "outage",
-            Self::StallDatabase => "stall",
-            Self::FailRequests => "fail",
+            Self::StallDatabase => "stall database",
+            Self::FailRequests => "fail requests",
             Self::Crawler => "crawler",
             Self::Release { works: true } => "good release",
             Self::Release { works: false } => "bad release",
@@ -198,6 +201,7 @@ impl KeyAction {
             || matches!(
                 self,
                 Self::NewRelease
+                    | Self::Mark
                     | Self::Release { .. }
                     | Self::Page(PageName::Release | PageName::Why)
             )

@@ -20,6 +20,8 @@ pub(crate) use overrides::KeyOverride;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyContext {
     Page,
+    /// The droplets of the overview, which have the keys of every page and some of their own.
+    Overview,
     /// A list in front of the page, or a text that is only read.
     List,
     Dialog,
@@ -81,7 +83,11 @@ impl Binding {
             return Precedence::Fixed;
         }
 
-        let is_of_page = context == KeyContext::Number && self.contexts == [KeyContext::Page];
+        let is_of_page = match context {
+            KeyContext::Number => self.contexts == [KeyContext::Page],
+            KeyContext::Overview => !self.contexts.contains(&context),
+            _ => false,
+        };
         match (self.is_custom, is_of_page) {
             (true, false) => Precedence::Custom,
             (false, false) if context == KeyContext::Number && self.is_for_buttons() => {
@@ -174,6 +180,7 @@ impl Keymap {
         if action == KeyAction::AnyDigit {
             return Some("0-9".to_owned());
         }
+        let context = if action == KeyAction::Mark { KeyContext::Overview } else { context };
         self.active_keys(context, |binding| binding.action == action).next().map(Key::to_string)
     }
 

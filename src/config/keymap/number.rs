@@ -7,7 +7,9 @@ use super::{Binding, Key, KeyAction, KeyContext, KeyOperation};
 
 impl Binding {
     pub(super) fn applies_in(&self, context: KeyContext) -> bool {
-        self.contexts.contains(&context) || (context == KeyContext::Number && self.is_borrowed())
+        self.contexts.contains(&context)
+            || (context == KeyContext::Number && self.is_borrowed())
+            || (context == KeyContext::Overview && self.contexts.contains(&KeyContext::Page))
     }
 
     /// Returns true if this key should change the droplet count instead of scrolling. That applies

@@ -100,6 +100,7 @@ impl OperationState {
     fn words_of(&self, phase: Phase) -> Option<(&'static str, &'static str)> {
         match (self.kind, phase) {
             (Kind::Attach, Phase::Attach) => Some(("put back", "putting back")),
+            (Kind::Roll, Phase::Command) => Some(("ran", "running")),
             _ => phase.words(),
         }
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::control_loop::start::ClusterSetup;
+use super::series::{RollingWork, SeriesDroplet};
 use crate::control::scaling::{
     Change, Deployment, Kind, Operation, Origin, ReplacementPlan, Resize, Selection, Verb,
 };
@@ -29,6 +30,10 @@ pub enum Command {
     WithdrawTakeOut { cluster: usize, droplet: DropletId },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
+    /// Starts a series of reboots or commands. The user has confirmed it.
+    Series { cluster: usize, confirmed: ConfirmedSeries },
+    /// Ends the running series after its present step.
+    StopSeries { cluster: usize },
     /// Cancels the removal of these clones, which a [`Self::Resize`] has asked for. If that resize
     /// has not started, all of it is withdrawn.
     PutBack { cluster: usize, droplets: Vec<DropletId> },
@@ -75,6 +80,16 @@ impl Command {
             _ => false,
         }
     }
+}
+
+/// A series, with what the user has agreed to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfirmedSeries {
+    pub work: RollingWork,
+    /// The droplets, in their order.
+    pub droplets: Vec<SeriesDroplet>,
+    /// The clones to add first.
+    pub extra_clones: usize,
 }
 
 /// The replacement of a clone, with what the user has agreed to.

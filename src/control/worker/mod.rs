@@ -12,7 +12,7 @@ mod controller;
 mod driver;
 pub mod series;
 
-pub use command::{Command, ConfirmedReplacement};
+pub use command::{Command, ConfirmedReplacement, ConfirmedSeries};
 pub(crate) use command::{DemoCommand, WaitingChange};
 pub use control_loop::account::AccountSetup;
 pub(crate) use control_loop::event::Topic;
@@ -20,6 +20,8 @@ pub use control_loop::event::{Event, EventKind, Witness};
 pub(crate) use control_loop::expected::ExpectedCluster;
 pub(crate) use control_loop::outage::Outage;
 pub(crate) use control_loop::review::{Review, Reviews, start_reviews};
+pub(crate) use control_loop::series_state::SeriesPreview;
+pub use control_loop::series_state::{SeriesEnd, SeriesState};
 pub(crate) use control_loop::shared_cache::{CacheStore, SharedCache};
 pub(crate) use control_loop::start::start_with_cache;
 pub use control_loop::start::{ClusterSetup, Handle, Setup, start};

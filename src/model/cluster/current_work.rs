@@ -2,6 +2,7 @@
 //! `status` and the refusals all describe the same [`CurrentWork`], which follows from the tags.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -60,13 +61,27 @@ impl SeriesProgress {
             Some(end) => (number, end.at),
             None => (number - 1, record.at),
         };
-        let steps = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        let per_step = elapsed(started_at, finished_at).checked_div(steps(finished));
-        let per_step = per_step.unwrap_or(RETURN_TIME);
+        Self {
+            number,
+            ..Self::estimate(finished, total, started_at..finished_at, RETURN_TIME, now)
+        }
+    }
 
-        let passed = elapsed(finished_at, now).min(per_step);
+    /// Returns the progress of a series whose finished steps have taken this period.
+    pub fn estimate(
+        finished: usize,
+        total: usize,
+        period: Range<Timestamp>,
+        usual_step: Duration,
+        now: Timestamp,
+    ) -> Self {
+        let steps = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let per_step = elapsed(period.start, period.end).checked_div(steps(finished));
+        let per_step = per_step.unwrap_or(usual_step);
+
+        let passed = elapsed(period.end, now).min(per_step);
         let time_left = per_step.saturating_mul(steps(total - finished)).saturating_sub(passed);
-        Self { number, total, time_left }
+        Self { number: total.min(finished + 1), total, time_left }
     }
 
     /// Returns a text such as `2 of 8, about 24m left`. A last step that is overdue has no estimate.

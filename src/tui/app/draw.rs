@@ -44,6 +44,7 @@ impl App {
         self.shared.targets.borrow_mut().clear();
 
         let area = frame.area();
+        self.width = area.width;
         let (min_width, min_height) = frame::MIN_SIZE;
         self.is_too_small = area.width < min_width || area.height < min_height;
         if self.is_too_small {

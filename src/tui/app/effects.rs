@@ -60,6 +60,14 @@ impl App {
                 }
                 Effect::Sort(column) => self.shared.settings.sort_by(column),
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
+                Effect::SetMarks(marks) => {
+                    self.shared.settings.marks.insert(self.shared.settings.cluster, marks);
+                }
+                Effect::ShowOutput(source) => self.open_output(source),
+                Effect::Remember(line) => {
+                    self.shared.palette_lines.retain(|earlier| *earlier != line);
+                    self.shared.palette_lines.push(line);
+                }
                 // A hint about the next key is outdated once that key has opened a dialog.
                 Effect::Toast(level, text) => {
                     self.add_toast(level, text, is_of_dialog || level == Level::Info, None);

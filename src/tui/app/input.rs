@@ -44,15 +44,18 @@ impl App {
 
     /// Returns where a key would be pressed now, and what it would do there.
     pub(in crate::tui) fn meaning_of(&mut self, key: &KeyEvent) -> (KeyContext, Option<KeyAction>) {
-        let (view, _) = self.front();
+        let (view, page) = self.front();
         let context = view.key_context();
+        // While the display is frozen, the key keeps its other meaning, which ends that.
+        let can_mark = view.can_mark() && page.cluster.group.is_none() && !page.is_paused;
+        let keys = if can_mark { KeyContext::Overview } else { context };
         let borrowed = view.borrowed_keys();
         let action_in =
             |context| self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
         let of_page = action_in(KeyContext::Page).filter(|action| borrowed.contains(action));
         let of_number = action_in(KeyContext::Number)
             .filter(|action| *action == KeyAction::Withdraw && borrowed.contains(action));
-        match action_in(context).or(of_page).or(of_number) {
+        match action_in(keys).or(of_page).or(of_number) {
             // Elsewhere these letters mean nothing, which is how typed text is recognised.
             Some(KeyAction::LogSummary | KeyAction::LogLines) if !self.reads_logs => {
                 (context, None)

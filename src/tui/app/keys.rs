@@ -3,17 +3,22 @@
 use super::App;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::worker::Command;
+use crate::control::worker::series::RollingWork;
+use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{DropletId, Role, Urgency};
+use crate::tui::marks::DropletChoice;
 
 use crate::tui::command::open_ssh;
 use crate::tui::headline::{self, Named, Viewpoint};
 use crate::tui::overlays::{
-    Confirm, Help, LimitsDialog, Question, ResizeDialog, SnapshotList, choose_copy, choose_export,
-    confirm, confirm_replacement, palette, roll_back, toggle_auto,
+    Confirm, Help, LimitsDialog, Question, ResizeDialog, SeriesRequest, SnapshotList, choose_copy,
+    choose_export, confirm, confirm_reboot, confirm_replacement, palette, roll_back, toggle_auto,
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task, View};
 use crate::tui::widgets::next_period;
+
+const REBOOT: KeyAction = KeyAction::Operate(KeyOperation::Reboot);
 
 impl App {
     /// What a key does unless the view in front handles it.
@@ -45,10 +50,20 @@ impl App {
                 vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
             KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
+            REBOOT if context.cluster.running_series().is_some() => {
+                vec![Effect::overlay(Confirm::new(Question::StopSeries))]
+            }
             _ if shows_waiting_change(action, selected, &context) => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
             }
+            REBOOT if uses_marks(view, &context) && !named.advises(action) => {
+                let work = RollingWork::Reboot(RebootMethod::Graceful);
+                let request = SeriesRequest { work, droplets: DropletChoice::of_marks(&context) };
+                vec![Effect::overlay(Confirm::new(Question::Series(request)))]
+            }
+            REBOOT if let Some(id) = selected => vec![confirm_reboot(id, &context)],
             KeyAction::Operate(operation) => confirm(operation, selected),
+            KeyAction::Mark => vec![Effect::info("Droplets are marked on the overview")],
             KeyAction::Replace => match named.droplet_for(action) {
                 Some(id) if view.shown_selection().is_none() => {
                     select_for_replacement(id, &context)
@@ -193,14 +208,23 @@ impl App {
 
     /// Returns true if an operation, a waiting change or autoscaling stops with the program.
     pub(super) fn stops_something(&self) -> bool {
-        !self.latest.demo
-            && self.latest.clusters.iter().any(|cluster| {
+        if self.latest.demo {
+            return false;
+        }
+        self.page_context().runs_command()
+            || self.latest.clusters.iter().any(|cluster| {
                 cluster.unfinished_change().is_some()
                     || cluster.being_replaced.is_some()
+                    || cluster.running_series().is_some()
                     || cluster.auto
                     || cluster.has_waiting_change()
             })
     }
+}
+
+/// Returns true unless there are no marks, or the page has a droplet of its own and hides them.
+fn uses_marks(view: &dyn View, context: &Context) -> bool {
+    context.uses_marks() && (view.can_mark() || view.droplet().is_none())
 }
 
 /// Returns true for a key whose change would need the place of the one that is waiting.

@@ -5,6 +5,7 @@ mod account;
 mod draw;
 mod effects;
 mod input;
+mod jobs;
 mod keys;
 mod live;
 mod past;
@@ -30,7 +31,9 @@ use super::feeds::live_feed::LiveRequest;
 use super::feeds::replay_feed::RecordedPast;
 use super::frame::Toast;
 use super::headline::LogFinding;
+use super::job::ShownJob;
 use super::live::Live;
+use super::pages::OutputSource;
 use super::status::health::late_at;
 use super::stopwatch::Stopwatch;
 use super::tab::Tab;
@@ -60,6 +63,9 @@ struct AppShared {
     reviews: Reviews,
     own_removals: BTreeMap<usize, Nonce>,
     config: Option<Arc<Config>>,
+    job: Option<ShownJob>,
+    last_output: Option<OutputSource>,
+    palette_lines: Vec<String>,
 }
 
 impl AppShared {
@@ -73,6 +79,7 @@ impl AppShared {
             columns: options.columns.clone(),
             sort: None,
             is_reversed: false,
+            marks: BTreeMap::new(),
         };
 
         Self {
@@ -91,6 +98,9 @@ impl AppShared {
             reviews: Reviews::default(),
             own_removals: BTreeMap::new(),
             config: None,
+            job: None,
+            last_output: None,
+            palette_lines: Vec::new(),
         }
     }
 
@@ -113,6 +123,9 @@ impl AppShared {
             reviews: &self.reviews,
             own_removals: &self.own_removals,
             config: self.config.as_deref(),
+            job: self.job.as_ref(),
+            last_output: self.last_output,
+            palette_lines: &self.palette_lines,
         }
     }
 }
@@ -152,6 +165,8 @@ pub struct App {
     toasts: Vec<Toast>,
     pub(super) pointer: Pointer,
     pub(super) demo: Demo,
+    /// The columns of the last frame.
+    width: u16,
     is_too_small: bool,
     /// What was read of the recording while the overview was frozen.
     unshown_past: Option<RecordedPast>,
@@ -182,6 +197,7 @@ impl App {
             toasts: Vec::new(),
             pointer: Pointer::default(),
             demo: Demo::default(),
+            width: 0,
             is_too_small: false,
             unshown_past: None,
             inspected: None,
@@ -257,6 +273,7 @@ impl App {
             return false;
         }
         self.report_events(&before);
+        self.follow_series(&before);
         self.find_own_removals();
         if !self.shared.is_paused {
             self.show_latest();
@@ -308,8 +325,9 @@ impl App {
 
     /// Returns the longest time until something on the screen may change by itself.
     pub(crate) fn redraw_after(&self) -> Duration {
-        let is_counting = !self.shared.is_paused
-            && self.shared.state.clusters.iter().any(ClusterState::is_operating);
+        let works = |it: &ClusterState| it.is_operating() || it.running_series().is_some();
+        let is_counting = (!self.shared.is_paused && self.shared.state.clusters.iter().any(works))
+            || self.shared.job.as_ref().is_some_and(ShownJob::is_running);
         let interval = Duration::from_secs(if is_counting || self.reads_logs { 1 } else { 5 });
         let toasts =
             self.toasts.iter().map(|toast| toast.until.saturating_duration_since(self.instant()));

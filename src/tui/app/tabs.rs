@@ -6,6 +6,7 @@ use crate::config::keymap::KeyAction;
 use crate::io::logs::{LineRules, LogBatch, ParsedBatch};
 use crate::model::cluster::DropletId;
 use crate::tui::frame::header::Location;
+use crate::tui::marks::Marks;
 use crate::tui::pages::{self, FinalLogsPage, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};
@@ -153,6 +154,11 @@ impl App {
         }
         if !self.is_home() {
             return way("back", Effect::Home);
+        }
+
+        // A second press has only just closed a page, and must not lose the marks too.
+        if context.uses_marks() && !is_second_press {
+            return way("clear marks", Effect::SetMarks(Marks::new()));
         }
 
         // A watched group leads to the account, and the account to a configured cluster.

@@ -1,5 +1,5 @@
 //! Invites a visitor of the demo to one step at a time: a failing droplet, its remedy, a bad release,
-//! and the deletion of the droplet that was taken out.
+//! the deletion of the droplet that was taken out, and a patch day.
 
 use std::time::Duration;
 
@@ -107,6 +107,10 @@ impl Demo {
                 self.tour.ended_at = None;
                 return deletion(viewpoint);
             }
+            if cluster.series.as_ref().is_none_or(|series| series.end.is_none()) {
+                self.tour.ended_at = None;
+                return patch_day(viewpoint);
+            }
             let ended_at = *self.tour.ended_at.get_or_insert(context.now);
             if elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR && !self.tour.has_seen_help {
                 return press(KeyAction::Help, "see what else can go wrong", context);
@@ -146,6 +150,26 @@ fn deletion(viewpoint: Viewpoint<'_>) -> Option<Invitation> {
     let verb = if viewpoint.selected.is_some() { context.replace_verb(id) } else { "select" };
     let purpose = format!("{verb} {}", context.current_droplet(id)?.name);
     press(KeyAction::Replace, &purpose, context)
+}
+
+/// Invites to mark two droplets, and to reboot them in turn.
+fn patch_day(viewpoint: Viewpoint<'_>) -> Option<Invitation> {
+    let context = viewpoint.context;
+    if context.cluster.running_series().is_some() {
+        return None;
+    }
+    if viewpoint.tab != Tab::Overview {
+        return press(Tab::Overview.key_action(), "start a patch day", context);
+    }
+    match context.marks().len() {
+        0 => press(KeyAction::Mark, "mark a droplet for a patch day", context),
+        1 if viewpoint.selected.is_none_or(|id| context.marks().contains_key(&id)) => {
+            let mark = context.first_key(KeyContext::Page, KeyAction::Mark);
+            press(KeyAction::Down, &format!("move on, and {mark} to mark another"), context)
+        }
+        1 => press(KeyAction::Mark, "mark this one too", context),
+        _ => press(KeyAction::Operate(KeyOperation::Reboot), "reboot them in turn", context),
+    }
 }
 
 fn press(action: KeyAction, purpose: &str, context: &Context) -> Option<Invitation> {

@@ -7,18 +7,20 @@ pub(super) mod mouse;
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::command::CommandParser;
 use super::feeds::live_feed::{LiveFeed, LiveRequest};
 use super::feeds::log_feed::{self, LogRequest};
 use super::feeds::replay_feed::ReplayFeed;
+use super::job::{Job, JobEnd, JobKind, JobOutput};
 use super::keyboard::{Input, Keyboard};
 use super::terminal::{self, Control, Multiplexer, TerminalSession, Tty, TuiError};
 use super::theme::colors::Background;
@@ -105,6 +107,12 @@ pub fn show(
 /// The name of a saved file, or the error.
 type Saved = Result<String, String>;
 
+struct RunningJob {
+    output: watch::Receiver<JobOutput>,
+    /// Cancels the job when the next one starts, or when the interface closes.
+    cancellation: DropGuard,
+}
+
 struct EventLoop {
     app: App,
     session: TerminalSession,
@@ -124,6 +132,7 @@ struct EventLoop {
     logs: Option<mpsc::Receiver<ParsedBatch>>,
     live: Option<LiveFeed>,
     replay: Option<ReplayFeed>,
+    job: Option<RunningJob>,
     recorder: Option<Arc<Recorder>>,
     causes: CauseRecorder,
     /// Whether the shell has the terminal.
@@ -162,6 +171,7 @@ impl EventLoop {
             logs: None,
             live: None,
             replay: None,
+            job: None,
             recorder: None,
             causes: CauseRecorder::default(),
             is_suspended: false,
@@ -205,6 +215,7 @@ impl EventLoop {
             let next_logs = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv));
             let next_live = OptionFuture::from(self.live.as_mut().map(LiveFeed::next));
             let next_past = OptionFuture::from(self.replay.as_mut().map(ReplayFeed::next));
+            let next_output = OptionFuture::from(self.job.as_mut().map(|it| it.output.changed()));
             tokio::select! {
                 biased;
                 Some(control) = control.recv() => if let Some(exit) = self.handle_control(control) {
@@ -241,6 +252,7 @@ impl EventLoop {
                     self.report_saved(saved);
                     self.needs_redraw = true;
                 }
+                Some(changed) = next_output => self.show_job(changed.is_err()),
                 Some(Some(batch)) = next_logs => {
                     self.app.add_parsed_logs(batch);
                     self.needs_redraw = true;
@@ -417,6 +429,15 @@ impl EventLoop {
                     Ok(())
                 }
                 Task::Ssh(droplet) => self.open_shell(&droplet),
+                Task::EditConfig { editor, file } => self.edit_config(&editor, &file),
+                Task::StartJob(job) => {
+                    self.start_job(job);
+                    Ok(())
+                }
+                Task::CancelJob => {
+                    self.job.iter().for_each(|job| job.cancellation.token().cancel());
+                    Ok(())
+                }
                 Task::ReadLive(request) => {
                     self.read_live(request);
                     Ok(())
@@ -437,14 +458,49 @@ impl EventLoop {
         None
     }
 
-    fn open_shell(&mut self, droplet: &Droplet) -> io::Result<()> {
-        // A confirmed change must not wait for the end of the session.
+    fn start_job(&mut self, job: Job) {
+        let Some(runner) = self.options.borrow().jobs.clone() else { return };
+        let scope = self.app.open_job(&job);
+        let (sender, output) = watch::channel(JobOutput::default());
+        let cancelled = CancellationToken::new();
+        runner.start(job, scope, sender, cancelled.clone());
+        self.job = Some(RunningJob { output, cancellation: cancelled.drop_guard() });
+        self.needs_redraw = true;
+    }
+
+    fn show_job(&mut self, is_runner_gone: bool) {
+        let Some(job) = &mut self.job else { return };
+        let mut output = job.output.borrow_and_update().clone();
+        if is_runner_gone && output.end.is_none() {
+            Arc::make_mut(&mut output.text).push_str("\nAn internal error has ended the command\n");
+            output.end = Some(JobEnd::Failed);
+        }
+        if output.end.is_some() {
+            self.job = None;
+        }
+        self.app.show_job(output);
+        self.needs_redraw = true;
+    }
+
+    fn edit_config(&mut self, editor: &str, file: &Path) -> io::Result<()> {
+        self.send_unsent();
+        self.session.run_editor(terminal::editor::command(editor, file))?;
+        // The app still has the configuration from before the editor, which the job compares with.
+        self.start_job(Job::new("config", JobKind::ConfigChanges));
+        Ok(())
+    }
+
+    /// Sends the confirmed changes, which must not wait until another program returns the terminal.
+    fn send_unsent(&mut self) {
         while let Ok(permit) = self.commands.try_reserve()
             && let Some(command) = self.unsent.pop_front()
         {
             permit.send(command);
         }
+    }
 
+    fn open_shell(&mut self, droplet: &Droplet) -> io::Result<()> {
+        self.send_unsent();
         let ssh = self.options.borrow().ssh.clone();
         match ssh.shell(droplet) {
             Ok(command) => self.session.run_ssh(command)?,

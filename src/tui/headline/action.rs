@@ -2,10 +2,10 @@
 
 use ratatui::text::Line;
 
-use super::Viewpoint;
 use super::health::Lead;
 use super::outlook::{self, Outlook};
 use super::row::{Part, Priority, Row, key_hint, title};
+use super::{Viewpoint, series};
 use crate::control::scaling::Verb;
 use crate::control::worker::ConnectionState;
 use crate::model::release::{NextStep, ReleaseProgress, Waiting, droplet_names};
@@ -36,6 +36,8 @@ impl Action {
             action.row.add_right(waiting);
             action.is_calm = false;
             action.has_reason = false;
+        } else if let Some(way_on) = series::way_on(viewpoint.context) {
+            action.row.add_right(way_on);
         }
         action
     }
@@ -60,6 +62,12 @@ impl Action {
 
         if let Some(row) = describe_retry(context) {
             return Self::calm(row);
+        }
+        // Beside an operation of the control loop, the tags tell of the series.
+        if let Some(running) = cluster.running_series().filter(|_| !cluster.is_operating()) {
+            let mut row = series::describe(running, viewpoint);
+            add_take_outs(&mut row, context);
+            return Self::busy(row);
         }
         if let Some(running) = RunningOperation::find(context) {
             return Self::busy(describe_operation(&running, viewpoint));
@@ -159,6 +167,11 @@ fn describe_operation(running: &RunningOperation, viewpoint: Viewpoint<'_>) -> R
         row.add(Part::new(Priority::Low, Line::styled(note, theme.label)));
     }
     add_take_outs(&mut row, context);
+    if let Some(series) = context.cluster.running_series().filter(|it| it.running_step().is_none())
+    {
+        let next = series::describe_pause(series);
+        row.add(Part::new(Priority::High, Line::styled(next, theme.capacity)));
+    }
     for work in running.describe_other_work(context) {
         row.add(Part::new(Priority::Medium, Line::styled(work, theme.capacity)));
     }

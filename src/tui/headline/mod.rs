@@ -15,6 +15,7 @@ mod news;
 mod outlook;
 mod past;
 mod row;
+mod series;
 mod taken_out;
 
 use jiff::Timestamp;

@@ -10,6 +10,7 @@ use super::word::WORD_PAUSE;
 use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::control::scaling::Change;
 use crate::control::worker::{Command, DemoCommand};
+use crate::tui::job::{Job, JobKind};
 use crate::tui::task::Task;
 
 /// The longest that a change is delayed. A script may keep pressing keys until it sees the change.
@@ -88,8 +89,8 @@ impl Held {
 
     /// Returns true if this key shows that the change was made by a letter of a word.
     pub fn is_refuted_by(&self, press: Press) -> bool {
-        // After opening an SSH session, a user has no further keys for the page.
-        if self.tasks.iter().any(|task| matches!(task, Task::Ssh(_))) {
+        // After opening an SSH session or an editor, a user has no further keys for the page.
+        if self.tasks.iter().any(|task| matches!(task, Task::Ssh(_) | Task::EditConfig { .. })) {
             return !press.is_enter();
         }
         self.is_continued_by(press)
@@ -129,6 +130,8 @@ pub fn changes_cluster(task: &Task) -> bool {
     matches!(
         task,
         Task::Ssh(_)
+            | Task::EditConfig { .. }
+            | Task::StartJob(Job { kind: JobKind::Run { .. }, .. })
             | Task::Send(
                 Command::Auto { .. }
                     | Command::Run { .. }
@@ -136,6 +139,8 @@ pub fn changes_cluster(task: &Task) -> bool {
                     | Command::Withdraw { .. }
                     | Command::WithdrawTakeOut { .. }
                     | Command::Replace { .. }
+                    | Command::Series { .. }
+                    | Command::StopSeries { .. }
                     | Command::PutBack { .. }
                     | Command::Demo(DemoCommand::KillDroplet(_) | DemoCommand::BreakDroplet(_))
             )

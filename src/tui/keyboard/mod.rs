@@ -275,6 +275,7 @@ impl Keyboard {
     fn handle_character(&mut self, app: &mut App, press: Press) -> Vec<Task> {
         let follows_pause = self.typing.last_key_at().is_none_or(|at| at + WORD_PAUSE <= press.at);
         let may_change = self.word.add(press);
+        let is_space_in_text = self.typing.is_space_in_text(press);
         self.typing.add(press);
         self.burst.get_or_insert_with(|| Burst::new(press.at)).add_key(press.at);
         if press.means_nothing() {
@@ -294,7 +295,8 @@ impl Keyboard {
             return Vec::new();
         }
 
-        let tasks = app.handle_input(&Event::Key(press.key));
+        let tasks =
+            if is_space_in_text { Vec::new() } else { app.handle_input(&Event::Key(press.key)) };
         if self.typing.is_text || (!may_change && tasks.iter().any(changes_cluster)) {
             return self.keep_harmless(tasks, app);
         }

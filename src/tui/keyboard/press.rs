@@ -64,6 +64,11 @@ impl Press {
         matches!(self.action, Some(Up | Down | Increase | Decrease))
     }
 
+    /// Returns true for a key that moves the cursor of a list.
+    pub fn is_move(self) -> bool {
+        self.is_step() || matches!(self.action, Some(KeyAction::First | KeyAction::Last))
+    }
+
     /// Returns true for Escape, or an unbound key with alt, which is how tmux sends Escape and a key.
     pub fn is_escape(self) -> bool {
         let has_alt = self.key.modifiers.contains(KeyModifiers::ALT);

@@ -4,7 +4,8 @@
 use std::time::{Duration, Instant};
 
 use super::press::Press;
-use crate::config::keymap::KeyAction;
+use super::word::WORD_PAUSE;
+use crate::config::keymap::{KeyAction, KeyOperation};
 
 /// Text ends after a pause of this length.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -17,6 +18,8 @@ pub struct Typing {
     /// Whether the last key was a single space after other keys. Two spaces only freeze the display
     /// and let it go on.
     pub has_ended_word: bool,
+    /// Whether any key has done more than move the cursor or mark a droplet.
+    has_other_keys: bool,
     pub is_text: bool,
     /// Whether the warning about text was shown.
     pub was_refused: bool,
@@ -36,14 +39,33 @@ impl Typing {
     }
 
     pub fn add(&mut self, press: Press) {
-        if self.has_ended_word && !press.is_space() {
+        if self.has_ended_word && !press.is_space() && !self.continues_marking(press) {
             self.is_text = true;
         }
+        self.has_other_keys |= !press.is_move() && press.action != Some(KeyAction::Mark);
 
         let follows_word = self.last.is_some_and(|last| !last.is_space());
         // In a dialog or with the user's own binding, a space can be part of a command.
-        let only_freezes = press.is_space() && press.action == Some(KeyAction::Pause);
-        self.has_ended_word = follows_word && only_freezes;
+        let is_harmless = matches!(press.action, Some(KeyAction::Pause | KeyAction::Mark));
+        self.has_ended_word = follows_word && press.is_space() && is_harmless;
         self.last = Some(press);
+    }
+
+    /// Returns true for a key that fits after moves and marks, such as the last of `j j b`.
+    fn continues_marking(&self, press: Press) -> bool {
+        let uses_marks = matches!(
+            press.action,
+            Some(KeyAction::Palette | KeyAction::Operate(KeyOperation::Reboot))
+        );
+        let has_marked = self.last.is_some_and(|last| last.action == Some(KeyAction::Mark));
+        has_marked && !self.has_other_keys && (press.is_move() || uses_marks)
+    }
+
+    /// Returns true for the key that marks, if it is only the space after a word.
+    pub fn is_space_in_text(&self, press: Press) -> bool {
+        let follows_letter =
+            |last: Press| last.edits_word() && !last.is_move() && press.at < last.at + WORD_PAUSE;
+        press.action == Some(KeyAction::Mark)
+            && (self.is_text || self.last.is_some_and(follows_letter))
     }
 }

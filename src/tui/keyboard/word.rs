@@ -86,10 +86,8 @@ impl Spelling {
             };
         }
 
-        let is_move =
-            press.is_step() || matches!(press.action, Some(KeyAction::First | KeyAction::Last));
         match self {
-            Self::Empty | Self::Selection if is_move => Self::Selection,
+            Self::Empty | Self::Selection if press.is_move() => Self::Selection,
             Self::Empty => Self::Command(key),
             Self::Selection if press.action.is_some_and(is_about_selection) => Self::Command(key),
             _ => Self::Other,

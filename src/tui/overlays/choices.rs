@@ -5,10 +5,13 @@ use crate::config::column::Column;
 use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Task};
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// The most bytes that are copied. Terminals ignore or cut off much longer texts.
 const MAX_COPIED_BYTES: usize = 8 * 1024;
+
+const SAVE_TITLE: &str = "Save in the current folder as";
 
 pub fn sortable() -> impl Iterator<Item = Column> {
     std::iter::once(Column::Name).chain(Column::all())
@@ -60,7 +63,11 @@ fn copy(text: &str) -> Vec<Effect> {
             "This is too long for the terminal's clipboard".to_owned(),
         )];
     }
-    let message = format!("Copied {text}, if your terminal allows it");
+    let copied = match text.lines().count() {
+        0 | 1 => text.to_owned(),
+        count => plural(count, "line"),
+    };
+    let message = format!("Copied {copied}, if your terminal allows it");
     vec![Effect::Toast(Level::Done, message), Task::Copy(text.to_owned()).into()]
 }
 
@@ -71,11 +78,7 @@ pub fn choose_export(
     records: Records,
     report: Option<String>,
 ) -> List {
-    let make_safe = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
-    let name: String =
-        format!("{}-{name}", context.cluster.spec.name).chars().map(make_safe).collect();
-    let stem = format!("dropscale-{name}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
-
+    let stem = file_stem(name, context);
     let csv_records = records.clone();
     let mut entries = vec![
         save_entry("CSV", format!("{stem}.csv"), move || csv_records.csv()),
@@ -84,7 +87,20 @@ pub fn choose_export(
     if let Some(report) = report {
         entries.push(save_entry("Report", format!("{stem}.md"), move || report.clone()));
     }
-    List::new("Save in the current folder as", entries)
+    List::new(SAVE_TITLE, entries)
+}
+
+/// Like [`choose_export`], for a page that only has a text.
+pub fn choose_text_export(context: &Context, name: &str, text: String) -> List {
+    let file = format!("{}.txt", file_stem(name, context));
+    List::new(SAVE_TITLE, vec![save_entry("Text", file, move || text.clone())])
+}
+
+fn file_stem(name: &str, context: &Context) -> String {
+    let make_safe = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
+    let name: String =
+        format!("{}-{name}", context.cluster.spec.name).chars().map(make_safe).collect();
+    format!("dropscale-{name}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"))
 }
 
 fn save_entry(label: &str, name: String, content: impl Fn() -> String + 'static) -> ListEntry {

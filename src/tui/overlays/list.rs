@@ -15,6 +15,8 @@ type Check = Box<dyn Fn(&Context) -> bool>;
 
 type Parser = fn(&str, &Context) -> Typed;
 
+type Suggester = fn(&str, &Context) -> Vec<ListEntry>;
+
 /// What the text in the text field is, apart from a filter.
 pub enum Typed {
     /// A command, which gets this entry.
@@ -30,6 +32,9 @@ const MAX_HEIGHT: u16 = 22;
 /// The id of the entry that runs the typed text as a command.
 const TYPED: u64 = u64::MAX;
 
+/// The id of the first suggestion. The others follow it.
+const FIRST_SUGGESTION: u64 = 1 << 32;
+
 /// How many letters must be typed before a risky entry is ranked like any other.
 const TELLING_LETTERS: usize = 3;
 
@@ -39,6 +44,7 @@ enum Match {
     Name,
     Command,
     StartOfName,
+    Suggestion,
     Words,
 }
 
@@ -61,6 +67,8 @@ pub struct ListEntry {
     /// Returns whether the entry is checked. Choosing an entry without a check closes the list.
     pub is_on: Option<Check>,
     pub risk: Risk,
+    /// The text that choosing it puts into the text field, instead of closing the list.
+    pub line: Option<String>,
     /// What happens when it is chosen.
     pub choose: Box<dyn Fn() -> Vec<Effect>>,
 }
@@ -78,8 +86,14 @@ impl ListEntry {
             name: None,
             is_on: None,
             risk: Risk::Harmless,
+            line: None,
             choose: Box::new(choose),
         }
+    }
+
+    /// Returns an entry that only puts a line into the text field.
+    pub fn filling(label: &str, detail: &str, line: &str) -> Self {
+        Self { line: Some(line.to_owned()), ..Self::new(label, detail, Vec::new) }
     }
 
     fn contains_words(&self, text: &str) -> bool {
@@ -93,7 +107,7 @@ impl ListEntry {
         if text.is_empty() {
             return Some(Match::Words);
         }
-        if name == text {
+        if name == text && self.line.is_none() {
             return Some(Match::Name);
         }
 
@@ -115,6 +129,9 @@ pub struct List {
     /// Makes an entry of the text itself.
     parser: Option<Parser>,
     typed: Typed,
+    /// Finds further entries for the text.
+    suggester: Option<Suggester>,
+    suggestions: Vec<ListEntry>,
     selection: RowSelection,
 }
 
@@ -126,6 +143,8 @@ impl List {
             input: None,
             parser: None,
             typed: Typed::OnlyFilter,
+            suggester: None,
+            suggestions: Vec::new(),
             selection: RowSelection::default(),
         }
     }
@@ -142,6 +161,11 @@ impl List {
     }
 
     #[must_use]
+    pub fn with_suggestions(self, suggester: Suggester, context: &Context) -> Self {
+        Self { suggester: Some(suggester), suggestions: suggester("", context), ..self }
+    }
+
+    #[must_use]
     pub fn select(self, index: usize) -> Self {
         Self { selection: RowSelection::new(index as u64), ..self }
     }
@@ -153,7 +177,7 @@ impl List {
 
         let mut matches = Vec::new();
         for (index, entry) in (0..).zip(&self.entries) {
-            if !entry.contains_words(&text) {
+            if !entry.contains_words(&text) || entry.line.as_ref() == Some(&text) {
                 continue;
             }
             if self.parser.is_none() {
@@ -165,6 +189,8 @@ impl List {
         if matches!(self.typed, Typed::Command(_)) {
             matches.push((Match::Command, TYPED));
         }
+        let suggested = (FIRST_SUGGESTION..).take(self.suggestions.len());
+        matches.extend(suggested.map(|index| (Match::Suggestion, index)));
 
         matches.sort();
         matches.into_iter().map(|(_, index)| index).collect()
@@ -197,11 +223,17 @@ impl List {
             }
         }
 
-        if matches.is_empty() {
+        // An entry that only changes the text must not hide what is wrong with it.
+        let only_fills = |index: &u64| self.entry(*index).is_some_and(|it| it.line.is_some());
+        if matches.iter().all(only_fills) {
             let text = match &self.typed {
                 Typed::Invalid(reason) => reason.as_str(),
-                _ => "No match",
+                _ if matches.is_empty() => "No match",
+                _ => return,
             };
+            let gap = usize::from(!matches.is_empty());
+            let taken = u16::try_from(matches.len() + gap).unwrap_or(u16::MAX).min(area.height);
+            let area = Rect { y: area.y + taken, height: area.height - taken, ..area };
             let lines: Vec<Line> = text
                 .lines()
                 .map(|line| context.highlight(Line::styled(line.to_owned(), theme.label)))
@@ -214,20 +246,42 @@ impl List {
         if index == TYPED {
             let Typed::Command(entry) = &self.typed else { return None };
             Some(entry)
+        } else if let Some(index) = index.checked_sub(FIRST_SUGGESTION) {
+            self.suggestions.get(usize::try_from(index).ok()?)
         } else {
             self.entries.get(usize::try_from(index).ok()?)
         }
     }
 
-    fn choose(&self) -> Vec<Effect> {
+    fn choose(&mut self, context: &Context) -> Vec<Effect> {
         let Some(entry) = self.selection.id().and_then(|index| self.entry(index)) else {
             return Vec::new();
         };
+        if let Some(line) = entry.line.clone() {
+            self.input = Some(Input::new(line));
+            self.selection = RowSelection::default();
+            self.read_text(context);
+            return Vec::new();
+        }
+
         let mut effects = (entry.choose)();
         if entry.is_on.is_none() {
             effects.insert(0, Effect::Close);
         }
+        if let (Some(TYPED), Some(input)) = (self.selection.id(), &self.input) {
+            effects.push(Effect::Remember(input.value().trim().to_owned()));
+        }
         effects
+    }
+
+    fn read_text(&mut self, context: &Context) {
+        let Some(input) = &self.input else { return };
+        if let Some(parse) = self.parser {
+            self.typed = parse(input.value(), context);
+        }
+        if let Some(suggest) = self.suggester {
+            self.suggestions = suggest(input.value(), context);
+        }
     }
 
     fn line(&self, index: u64, width: u16, context: &Context) -> Line<'_> {
@@ -253,11 +307,11 @@ impl View for List {
         vec![(KeyAction::Open, "choose"), (KeyAction::Back, "close")]
     }
 
-    fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         let ids = self.matches();
         self.selection.update(&ids);
         match action {
-            KeyAction::Open => Some(self.choose()),
+            KeyAction::Open => Some(self.choose(context)),
             _ => self.selection.handle_key(action, &ids).then(Vec::new),
         }
     }
@@ -268,18 +322,16 @@ impl View for List {
 
         let previous = input.value().to_owned();
         let effects = edit_field(input, requests);
-        if let Some(parse) = self.parser
-            && input.value() != previous
-        {
-            self.typed = parse(input.value(), context);
+        if input.value() != previous {
+            self.read_text(context);
         }
         effects
     }
 
-    fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
         let Target::Row(index) = target else { return Vec::new() };
         self.selection.select(index);
-        self.choose()
+        self.choose(context)
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {

@@ -4,6 +4,7 @@ mod auto;
 mod choices;
 mod confirm;
 mod dialog;
+mod editor;
 mod event;
 mod filter;
 mod help;
@@ -15,11 +16,16 @@ mod palette;
 mod release;
 mod resize;
 mod setting;
+mod suggestions;
 mod text;
 
 pub use auto::{auto_hint, toggle_auto};
-pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
-pub use confirm::{Confirm, Question, confirm, confirm_put_back, confirm_replacement};
+pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting, choose_text_export};
+pub use confirm::{
+    Confirm, Question, RunRequest, SeriesRequest, confirm, confirm_put_back, confirm_reboot,
+    confirm_replacement,
+};
+pub use editor::edit_config;
 pub use event::EventDetails;
 pub use filter::{Filter, edit_request};
 pub use help::Help;

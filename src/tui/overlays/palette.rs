@@ -5,23 +5,26 @@ use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
 use super::confirm::{confirm_change, confirm_replacement};
 use super::list::{Risk, Typed};
-use super::setting::explain_setting;
-use super::{Confirm, List, ListEntry, Question, ResizeDialog};
+use super::setting::{SettingAnswer, explain_setting};
+use super::suggestions::{describe_command, listed_commands, suggest};
+use super::{Confirm, List, ListEntry, Question, ResizeDialog, edit_config};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, elapsed, format_duration};
 use crate::tui::command::{CommandError, Request, open_ssh};
+use crate::tui::job::{Job, JobKind, STILL_RUNNING};
 use crate::tui::status::autoscaling::other_scaler;
 use crate::tui::status::removal::OwnRemoval;
 use crate::tui::tab::Tab;
-use crate::tui::view::{Context, Effect, LogScope, Settings};
+use crate::tui::view::{Context, Effect, LogScope, Settings, Task};
 use crate::util::amount::plural;
 
 /// Returns true for actions that can be used here.
 pub fn is_available(binding: &Binding, context: &Context) -> bool {
     let is_configured = context.cluster.group.is_none() || !binding.action.needs_configuration();
-    binding.contexts.contains(&KeyContext::Page)
+    let is_of_page = |it: &KeyContext| matches!(it, KeyContext::Page | KeyContext::Overview);
+    binding.contexts.iter().any(is_of_page)
         && (context.state.demo || !binding.is_demo())
         && is_configured
 }
@@ -51,8 +54,10 @@ pub fn palette(context: &Context) -> List {
         let detail = format!("cluster {}", index + 1);
         entries.push(ListEntry::new(label, detail, move || vec![Effect::SelectCluster(index)]));
     }
+    entries.extend(listed_commands(context));
 
-    List::new(KeyAction::Palette.title(), entries).with_filter().with_parser(parse_typed)
+    let list = List::new(KeyAction::Palette.title(), entries).with_filter();
+    list.with_parser(parse_typed).with_suggestions(suggest, context)
 }
 
 /// Returns the label of a binding. A key that stops autoscaling at once says only that.
@@ -86,11 +91,29 @@ fn parse_typed(line: &str, context: &Context) -> Typed {
     if let Some(entry) = auto_entry(line, context) {
         return Typed::Command(entry);
     }
-    if let Some(answer) = explain_setting(line, context) {
-        return Typed::Invalid(answer);
+    match line.trim() {
+        "config" => return config_entry(context),
+        "output" => return output_entry(context),
+        _ => {}
+    }
+    match explain_setting(line, context) {
+        Some(SettingAnswer::Text(text)) => return Typed::Invalid(text),
+        Some(SettingAnswer::CpuTarget { percent, advice }) => {
+            let label = format!("Compare a CPU target of {percent}% with the configured one");
+            let words = ["backtest", "--targets", &percent.to_string()].map(str::to_owned);
+            let job = Job::new(line.trim(), JobKind::Command(words.into()));
+            return job_entry(label, Job { afterword: Some(advice), ..job }, context);
+        }
+        None => {}
     }
 
     match (context.parse_command)(line, context) {
+        Ok(Request::Show(words)) => {
+            let title = shell_words::join(&words);
+            let label =
+                words.first().and_then(|name| describe_command(name)).unwrap_or(&title).to_owned();
+            job_entry(label, Job::new(title, JobKind::Command(words)), context)
+        }
         Ok(request) => match request_entry(request, line, context) {
             Some(entry) => Typed::Command(entry),
             None => Typed::OnlyFilter,
@@ -100,12 +123,46 @@ fn parse_typed(line: &str, context: &Context) -> Typed {
     }
 }
 
+fn job_entry(label: String, job: Job, context: &Context) -> Typed {
+    if context.runs_command() {
+        return Typed::Invalid(STILL_RUNNING.to_owned());
+    }
+    Typed::Command(ListEntry::new(label, "", move || vec![Task::StartJob(job.clone()).into()]))
+}
+
+fn config_entry(context: &Context) -> Typed {
+    match edit_config(context) {
+        Ok(task) => {
+            let open = move || vec![task.clone().into()];
+            Typed::Command(ListEntry::new("Edit the configuration", "opens your editor", open))
+        }
+        Err(why) => Typed::Invalid(why),
+    }
+}
+
+fn output_entry(context: &Context) -> Typed {
+    let Some(source) = context.last_output else {
+        return Typed::Invalid("No command has run yet".to_owned());
+    };
+    let open = move || vec![Effect::ShowOutput(source)];
+    Typed::Command(ListEntry::new("Show the last output again", "", open))
+}
+
 /// Returns the entry for a command of the shell, unless an action has the same name and effect.
 fn request_entry(request: Request, line: &str, context: &Context) -> Option<ListEntry> {
     match request {
         Request::Press(action) => key_entry(action, line, context),
         Request::Logs { droplet, filter } => Some(logs_entry(droplet, filter)),
         Request::Ssh(id) => ssh_entry(id, context),
+        Request::Show(_) => None,
+        Request::Series(request) => {
+            let label = match request.work.command() {
+                Some(_) => "Run it on one droplet after another",
+                None => "Reboot them in turn",
+            };
+            Some(asking_entry(label, Question::Series(request)))
+        }
+        Request::Run(request) => Some(asking_entry("Run it at once", Question::Run(request))),
         Request::Scale(count) => {
             let label = format!("Scale to {}", plural(count, "droplet"));
             Some(question_entry(label, move || Effect::overlay(ResizeDialog::serving(count))))
@@ -198,6 +255,10 @@ fn ssh_entry(id: DropletId, context: &Context) -> Option<ListEntry> {
     let is_demo = context.state.demo;
     let label = format!("Open an SSH session to {}", droplet.name);
     Some(ListEntry::new(label, "", move || vec![open_ssh(Some(&droplet), is_demo)]))
+}
+
+fn asking_entry(label: &str, question: Question) -> ListEntry {
+    question_entry(label.to_owned(), move || Effect::overlay(Confirm::new(question.clone())))
 }
 
 fn question_entry(label: String, ask: impl Fn() -> Effect + 'static) -> ListEntry {

@@ -1,6 +1,7 @@
 //! Answers a setting that is typed into the palette, such as `max 12`. The interface never writes
 //! the configuration, so it says where to change it.
 
+use super::edit_config;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{Config, Origin};
 use crate::model::cluster::Metric;
@@ -8,8 +9,17 @@ use crate::tui::command::parse_limit;
 use crate::tui::status::autoscaling::other_scaler;
 use crate::tui::view::Context;
 
+pub enum SettingAnswer {
+    Text(String),
+    /// A target that can be tried on past traffic first. `advice` says how to set it.
+    CpuTarget {
+        percent: f64,
+        advice: String,
+    },
+}
+
 /// Returns `None` if the line is not a limit or a target with a value.
-pub fn explain_setting(line: &str, context: &Context) -> Option<String> {
+pub fn explain_setting(line: &str, context: &Context) -> Option<SettingAnswer> {
     if context.cluster.group.is_some() {
         return None;
     }
@@ -17,7 +27,7 @@ pub fn explain_setting(line: &str, context: &Context) -> Option<String> {
     let line = line.to_lowercase().replace('=', " ");
     let words: Vec<&str> = line.split_whitespace().collect();
     Some(match words[..] {
-        [key @ ("min" | "max"), value] => explain_limit(key, value, context),
+        [key @ ("min" | "max"), value] => SettingAnswer::Text(explain_limit(key, value, context)),
         ["target", value] if Metric::ALL.iter().any(|metric| metric.key() == value) => return None,
         ["target", value] => explain_target(main_target(context), value, context),
         ["target", name, value] => explain_target(find_metric(name, context)?, value, context),
@@ -42,14 +52,21 @@ fn explain_limit(key: &str, value: &str, context: &Context) -> String {
     )
 }
 
-fn explain_target(metric: Metric, value: &str, context: &Context) -> String {
+fn explain_target(metric: Metric, value: &str, context: &Context) -> SettingAnswer {
     let Ok(target @ 0.01..=f64::MAX) = value.trim_end_matches('%').parse::<f64>() else {
-        return format!("{value:?} is not a positive number");
+        return SettingAnswer::Text(format!("{value:?} is not a positive number"));
     };
     if matches!(metric, Metric::Cpu | Metric::Memory) && target > 100.0 {
-        return format!("The target for {} is a percentage, up to 100", metric.title());
+        let text = format!("The target for {} is a percentage, up to 100", metric.title());
+        return SettingAnswer::Text(text);
     }
-    describe_change(&format!("target.{}", metric.key()), &target.to_string(), context)
+
+    let advice = describe_change(&format!("target.{}", metric.key()), &target.to_string(), context);
+    // A backtest replays the requests of a load balancer.
+    if metric == Metric::Cpu && target >= 1.0 && context.cluster.spec.has_load_balancer() {
+        return SettingAnswer::CpuTarget { percent: target, advice };
+    }
+    SettingAnswer::Text(advice)
 }
 
 /// Returns the metric that a target without a name means.
@@ -78,15 +95,20 @@ fn describe_change(key: &str, value: &str, context: &Context) -> String {
     let Some(config) = context.config else {
         return format!("Set this in your configuration file, under [clusters.{name}]:{line}");
     };
+    let mut editor = String::new();
+    if edit_config(context).is_ok() {
+        let palette = context.first_key(KeyContext::Page, KeyAction::Palette);
+        editor = format!("\n\n`{palette}config` opens the file.");
+    }
     match (find_origin(key, name, config), &config.file) {
         (Some(Origin::File(place)), _) => {
-            format!("Change line {} of {}:{line}", place.line, place.file)
+            format!("Change line {} of {}:{line}{editor}", place.line, place.file)
         }
         (Some(Origin::Variable(variable)), _) => {
             format!("Start dropscale again with this variable:\n\n  {variable}={value}")
         }
         (_, Some(file)) => {
-            format!("Add this to {}, under [clusters.{name}]:{line}", file.display())
+            format!("Add this to {}, under [clusters.{name}]:{line}{editor}", file.display())
         }
         (_, None) => {
             format!("There is no configuration file. Run `dropscale init`, and then set:{line}")

@@ -5,7 +5,7 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 
 use super::droplet::{DropletPage, best_copyable_text};
-use crate::config::keymap::{KeyAction, KeyOperation};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::model::cluster::{DropletId, Role, Stage};
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
@@ -70,6 +70,30 @@ impl DropletList {
     fn choose_selected(&mut self) -> Vec<Effect> {
         self.chosen = self.selection.id();
         Vec::new()
+    }
+
+    /// Marks the droplet under the cursor, or removes its mark. The cursor then counts as no choice,
+    /// so that other keys still follow the headline.
+    pub fn toggle_mark(&mut self, context: &Context) -> Vec<Effect> {
+        let Some(droplet) = self.droplet().and_then(|id| context.current_droplet(id)) else {
+            return Vec::new();
+        };
+        self.chosen = None;
+        let mut marks = context.marks().clone();
+        if marks.remove(&droplet.id).is_none() {
+            marks.insert(droplet.id, droplet.name.clone());
+        }
+
+        let is_first = context.marks().is_empty();
+        let mut effects = vec![Effect::SetMarks(marks)];
+        if is_first {
+            let [reboot, palette] = [KeyAction::Operate(KeyOperation::Reboot), KeyAction::Palette]
+                .map(|action| context.first_key(KeyContext::Page, action));
+            effects.push(Effect::info(format!(
+                "{reboot} reboots the marked droplets in turn, and {palette}run runs a command on them"
+            )));
+        }
+        effects
     }
 
     fn open_selected(&self) -> Vec<Effect> {

@@ -10,6 +10,7 @@ mod final_logs;
 mod live;
 mod login;
 mod logs;
+mod output;
 mod overview;
 mod release;
 mod why;
@@ -19,6 +20,7 @@ pub use droplet::DropletPage;
 pub use final_logs::FinalLogsPage;
 pub use login::LoginPage;
 pub use logs::LogsPage;
+pub use output::{OutputPage, OutputSource};
 pub use overview::Overview;
 
 use super::tab::Tab;

@@ -43,6 +43,8 @@ const BELOW_PANELS: u16 = 9;
 const SCALING_KEYS: [KeyAction; 2] =
     [KeyAction::Operate(KeyOperation::Up), KeyAction::Operate(KeyOperation::Down)];
 
+const MARK_KEYS: [KeyAction; 2] = [KeyAction::Mark, KeyAction::Operate(KeyOperation::Reboot)];
+
 const RARER_DEMO_KEYS: [KeyAction; 3] = [
     KeyAction::CrashDroplet,
     KeyAction::Release { works: true },
@@ -168,11 +170,18 @@ impl View for Overview {
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
+        let mut hints = Vec::new();
+        let has_marks = self.can_mark() && context.uses_marks();
+        if has_marks {
+            hints.extend(MARK_KEYS.map(KeyAction::hint));
+        }
         if let Some(enlarged) = self.enlarged() {
-            return enlarged.hints(context);
+            let others = enlarged.hints(context).into_iter();
+            hints.extend(others.filter(|(action, _)| !has_marks || !MARK_KEYS.contains(action)));
+            return hints;
         }
 
-        let mut hints = SCALING_KEYS.map(KeyAction::hint).to_vec();
+        hints.extend(SCALING_KEYS.map(KeyAction::hint));
         hints.extend(
             [KeyAction::MoreLoad, KeyAction::LessLoad, KeyAction::FailRequests]
                 .map(KeyAction::hint),
@@ -180,7 +189,8 @@ impl View for Overview {
         hints.push(auto_hint(context.cluster));
 
         let mut of_droplet = droplet_hints(self.droplet(), context);
-        of_droplet.push(KeyAction::Ssh.hint());
+        of_droplet.extend([KeyAction::Mark.hint(), KeyAction::Ssh.hint()]);
+        of_droplet.retain(|(action, _)| !has_marks || !MARK_KEYS.contains(action));
         let mut others = RARER_DEMO_KEYS.map(KeyAction::hint).to_vec();
         others.push((KeyAction::Open, "details"));
         others.extend(VIEW_KEYS.map(KeyAction::hint));
@@ -199,6 +209,9 @@ impl View for Overview {
             (KeyAction::Page(PageName::Droplets), _) => Some(Enlarged::Droplets),
             (KeyAction::Page(PageName::Chart), _) => {
                 Some(Enlarged::Chart(LargeChart::new(first_metric(context))))
+            }
+            (KeyAction::Mark, _) if self.can_mark() => {
+                return Some(self.droplets.toggle_mark(context));
             }
             _ => return self.focused().handle_key(action, context),
         };
@@ -222,6 +235,10 @@ impl View for Overview {
 
     fn selection(&self) -> Option<DropletId> {
         self.droplets.selection()
+    }
+
+    fn can_mark(&self) -> bool {
+        !matches!(self.enlarged, Some(Enlarged::Chart(_)))
     }
 
     fn visible_droplets(&self) -> Vec<DropletId> {

@@ -17,8 +17,8 @@ use ratatui::text::Span;
 
 use super::Theme;
 use super::view::Context;
-use crate::control::scaling::{Kind, Phase};
-use crate::control::worker::{ClusterState, ConnectionState, Event, EventKind};
+use crate::control::scaling::{Kind, OperationState, Phase};
+use crate::control::worker::{ClusterState, ConnectionState, Event, EventKind, SeriesState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Observation, Stage, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
@@ -290,7 +290,11 @@ struct Activity {
 
 impl Activity {
     fn of(member: &Member, cluster: &ClusterState) -> Option<Self> {
-        let operation = cluster.running()?;
+        let step = cluster.running_series().and_then(SeriesState::running_step);
+        cluster.running().into_iter().chain(step).find_map(|it| Self::in_operation(member, it))
+    }
+
+    fn in_operation(member: &Member, operation: &OperationState) -> Option<Self> {
         // The start of a release only writes tags to the base droplet.
         if operation.kind == Kind::Deploy {
             return None;

@@ -4,6 +4,7 @@
 
 mod answer;
 mod clipboard;
+pub mod editor;
 mod input;
 mod question;
 mod screen;
@@ -11,7 +12,7 @@ mod signals;
 mod tty;
 
 use std::io::{self, Write};
-use std::process::Command;
+use std::process::{Command, ExitStatus};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{panic, thread};
 
@@ -128,13 +129,27 @@ impl TerminalSession {
     /// Restores the terminal, runs `ssh`, and takes the terminal over again. The control loop
     /// continues meanwhile. An error means that the terminal is gone; a failure of `ssh` stays on
     /// the screen until Enter is pressed.
-    pub fn run_ssh(&mut self, mut command: Command) -> io::Result<()> {
+    pub fn run_ssh(&mut self, command: Command) -> io::Result<()> {
+        self.run_program("ssh", command, |status| status.code() == Some(SSH_FAILED))
+    }
+
+    /// Like [`Self::run_ssh`], for an editor.
+    pub fn run_editor(&mut self, command: Command) -> io::Result<()> {
+        self.run_program("your editor", command, |status| !status.success())
+    }
+
+    fn run_program(
+        &mut self,
+        name: &str,
+        mut command: Command,
+        has_failed: fn(ExitStatus) -> bool,
+    ) -> io::Result<()> {
         self.suspend();
         let result = self.tty.lend(|| command.status());
         let failure = match result {
-            Ok(status) if status.code() == Some(SSH_FAILED) => Some("ssh failed".to_owned()),
+            Ok(status) if has_failed(status) => Some(format!("{name} failed")),
             Ok(_) => None,
-            Err(error) => Some(format!("Cannot run ssh: {error}")),
+            Err(error) => Some(format!("Cannot run {name}: {error}")),
         };
         if let Some(failure) = failure {
             let failure = clean(&failure);

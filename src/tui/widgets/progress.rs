@@ -41,10 +41,14 @@ pub struct RunningOperation<'a> {
 impl<'a> RunningOperation<'a> {
     /// Returns the operation that is running, if there is one.
     pub fn find(context: &Context<'a>) -> Option<Self> {
-        let Some(operation) = context.cluster.running() else {
-            return Self::find_elsewhere(context);
-        };
+        let step = || context.cluster.running_series()?.running_step();
+        match context.cluster.running().or_else(step) {
+            Some(operation) => Some(Self::of_own(operation, context)),
+            None => Self::find_elsewhere(context),
+        }
+    }
 
+    pub fn of_own(operation: &'a OperationState, context: &Context<'a>) -> Self {
         let is_release_step = operation.kind.is_release_step();
         let kind = apparent_kind(operation, context);
         let mut title = kind.words().activity.to_owned();
@@ -52,7 +56,7 @@ impl<'a> RunningOperation<'a> {
             title = release;
         }
         let state = Cow::Borrowed(operation);
-        Some(Self { state, title, is_release_step, kind, elsewhere: None })
+        Self { state, title, is_release_step, kind, elsewhere: None }
     }
 
     /// Returns the operation that a new change has to wait for. That is never one of ours that only waits
@@ -83,8 +87,10 @@ impl<'a> RunningOperation<'a> {
         let observation = context.cluster.observation()?;
         // Data from before the end of our own operation may still show it.
         let our_nonce = context.cluster.operation.as_ref().map(|operation| &operation.nonce);
-        let work =
-            observation.current_work().into_iter().find(|it| Some(&it.nonce) != our_nonce)?;
+        let mut all_work = observation.current_work().into_iter();
+        let work = all_work.find(|it| {
+            Some(&it.nonce) != our_nonce && !context.cluster.is_of_ended_series(it, observation)
+        })?;
         Some(Self::of_work(work, observation, context))
     }
 

@@ -27,6 +27,10 @@ static KEY_IN_TEXT: LazyLock<Regex> = LazyLock::new(|| {
         .unwrap()
 });
 
+/// A line for the palette, up to the words that follow it.
+static TYPED_LINE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("[Tt]ype (:.+?)(?: to | first|[.,;](?: |$)|  |$)").unwrap());
+
 /// An event says what was right at its time.
 static EVENT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new("[0-9]{2}:[0-9]{2}:[0-9]{2} [^ ] [^│]*").unwrap());
@@ -100,6 +104,12 @@ pub fn advice(screen: &str) -> Vec<(char, Option<String>)> {
     let mut advice: Vec<_> = hints(screen).into_iter().map(|it| (it.key, it.droplet)).collect();
     advice.extend(keys_of_page(screen));
     advice
+}
+
+/// Returns the lines for the palette that these rows advise. One that is cut off is left out.
+pub fn typed_lines<'a>(rows: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let lines = rows.into_iter().flat_map(|row| TYPED_LINE.captures_iter(row));
+    lines.map(|found| found[1].to_owned()).filter(|line| !line.contains('…')).collect()
 }
 
 /// Returns the advice that something else on the screen contradicts.

@@ -3,7 +3,8 @@
 //! `story` draws what goes wrong on a day, `headline` and `figures` read the screen as a person would,
 //! `person` presses the keys, and `onlooker` visits the other tabs. These laws hold on every seed:
 //!
-//! 1. A named key leads to the dialog for the named droplet. That dialog only refuses for a reason
+//! 1. A line that the headline or a dialog tells to type is accepted. A named key leads to the dialog
+//!    for the named droplet. That dialog only refuses for a reason
 //!    that the screen has shown, and a confirmed change is not refused.
 //! 2. The screen gives no conflicting advice.
 //! 3. Once the fault is over, no clone is left off or out.
@@ -19,9 +20,9 @@
 
 pub mod events;
 pub mod figures;
-mod headline;
+pub mod headline;
 mod onlooker;
-mod person;
+pub mod person;
 mod purchases;
 mod starts;
 mod story;

@@ -37,6 +37,16 @@ const CONFIRM: &str = " (y)";
 /// The only button of a dialog that refuses.
 const CLOSE: &str = "[ Close ]";
 
+/// Returns the screen if a line of the palette leads to neither a question nor a job.
+pub fn find_refusal(line: &str, state: &AppState, options: Options) -> Option<String> {
+    let mut screen = Screen::of_published(state.clone(), options, (120, 36));
+    screen.keys(line);
+    let tasks = screen.press(KeyCode::Enter);
+    let text = screen.text();
+    let is_refused = text.contains(CLOSE) || (text.contains("enter choose") && tasks.is_empty());
+    is_refused.then_some(text)
+}
+
 /// What the person has done and seen.
 #[derive(Default)]
 pub struct Diary {
@@ -168,7 +178,28 @@ impl<'a> Person<'a> {
         if !has_dialog && let Some(disagreement) = figures::find_disagreement(&self.diary.screen) {
             self.report(&disagreement);
         }
+        self.check_typed_lines(&state, has_dialog);
         self.check_outcome(&state);
+    }
+
+    /// Types each line that the headline or a dialog advises into a second interface.
+    fn check_typed_lines(&mut self, state: &AppState, has_dialog: bool) {
+        let text = self.diary.screen.clone();
+        let mut lines = headline::typed_lines(headline::rows(&text));
+        if has_dialog {
+            // A line that is not followed by more of its sentence may go on in the next row.
+            let cells = text.lines().flat_map(|row| row.split('│'));
+            lines
+                .extend(headline::typed_lines(cells.filter(|cell| cell.trim_end().ends_with('.'))));
+        }
+        for line in lines {
+            let clock = Arc::clone(self.stage.cloud.world().clock());
+            if let Some(answer) =
+                find_refusal(&line, state, Options { clock, ..fixtures::options() })
+            {
+                self.report(&format!("the advised {line:?} is refused:\n{answer}\n"));
+            }
+        }
     }
 
     /// Reads the logs for a moment. Following them all day would take most of the time of a run.

@@ -64,6 +64,8 @@ pub struct KeyPress {
     /// The row of the droplet that is selected.
     pub row: usize,
     pub key: char,
+    /// Whether that row and the one above it are marked first.
+    pub has_marks: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -173,10 +175,12 @@ fn draw_keys(rng: &mut Rng) -> Vec<KeyPress> {
         at += Duration::from_secs(rng.u64(60..700));
         let row = rng.usize(1..3);
         let key = rng.choice(['u', 'd', 'D', 'b', 'C']).unwrap();
-        keys.push(KeyPress { at, row, key });
+        // This takes no random number, so that the days of older seeds stay as they are.
+        let has_marks = key == 'b' && at.as_secs().is_multiple_of(2);
+        keys.push(KeyPress { at, row, key, has_marks });
         if key == 'D' {
             at += Duration::from_secs(rng.u64(60..240));
-            keys.push(KeyPress { at, row, key: 'A' });
+            keys.push(KeyPress { at, row, key: 'A', has_marks: false });
         }
     }
     keys

@@ -113,6 +113,7 @@ async fn watch(
         if interfaces.len() == 1 && time >= plan.laptop_opens_at {
             interfaces.push(Interface::open(stage, LAPTOP));
         }
+        interfaces[0].note_end_of_series(truth);
         if let Some(key) = keys.next_if(|key| key.at <= time) {
             interfaces[0].operate(key, truth).await;
         } else if interfaces[0].is_asking() {
@@ -238,6 +239,7 @@ impl<'a> Interface<'a> {
 
     fn draw(&mut self) -> Arc<AppState> {
         let state = Arc::clone(&self.control_loop.state.borrow());
+        self.screen.app.stop_time_at(Instant::now().into_std());
         self.screen.app.show_state(Arc::clone(&state));
         self.screen.draw();
         state
@@ -248,7 +250,11 @@ impl<'a> Interface<'a> {
     }
 
     /// Selects a droplet, and presses a key.
-    async fn operate(&mut self, &KeyPress { row, key, .. }: &KeyPress, truth: &RefCell<Truth>) {
+    async fn operate(
+        &mut self,
+        &KeyPress { row, key, has_marks, .. }: &KeyPress,
+        truth: &RefCell<Truth>,
+    ) {
         self.draw();
         let statuses = words::statuses_on_screen(&self.screen.text());
         let row = match statuses.iter().position(|(_, status)| status == "detached") {
@@ -256,6 +262,9 @@ impl<'a> Interface<'a> {
             _ => row,
         };
         self.screen.keys(&format!("g{}", "j".repeat(row)));
+        if has_marks {
+            self.screen.keys(" k ");
+        }
         let mut tasks = self.screen.press(KeyCode::Char(key));
         if self.screen.text().contains(&format!("Press {key} again")) {
             tasks.extend(self.screen.press(KeyCode::Char(key)));
@@ -291,7 +300,30 @@ impl<'a> Interface<'a> {
                     droplets: vec![confirmed.droplet.0],
                 });
             }
+            if let Command::Series { confirmed, .. } = &command {
+                truth.borrow_mut().sequences.push(Sequence {
+                    verb: Verb::Reboot,
+                    process: self.program.process,
+                    period: now(self.stage)..=Timestamp::MAX,
+                    droplets: confirmed.droplets.iter().map(|droplet| droplet.id.0).collect(),
+                });
+            }
             self.control_loop.commands.send(command).await.unwrap();
+        }
+    }
+
+    /// Notes the end of this interface's series.
+    fn note_end_of_series(&self, truth: &RefCell<Truth>) {
+        let state = self.control_loop.state.borrow();
+        let Some(ended_at) = state.clusters[0].series.as_ref().and_then(|it| it.ended_at) else {
+            return;
+        };
+        for sequence in &mut truth.borrow_mut().sequences {
+            let start = *sequence.period.start();
+            let is_own = sequence.process == self.program.process && sequence.verb == Verb::Reboot;
+            if is_own && start <= ended_at && *sequence.period.end() == Timestamp::MAX {
+                sequence.period = start..=ended_at;
+            }
         }
     }
 

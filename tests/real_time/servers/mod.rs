@@ -9,6 +9,7 @@ mod fast_path;
 mod first_minute;
 pub mod fleet;
 mod haproxy;
+mod interface;
 mod local_hooks;
 mod log_summary;
 mod logs;

@@ -187,7 +187,7 @@ fn a_cluster_that_needs_droplets_is_neither_healthy_nor_a_number_of_problems() {
     let header = |fixture: Fixture| {
         let state = with_targets(fixture.max(30), &[(100.0, 100.0); 2]);
         let mut screen = Screen::with(state, fixtures::options(), (160, 36));
-        screen.keys(" ");
+        screen.keys("Z");
         screen.text().lines().next().unwrap().to_owned()
     };
     for fixture in [Fixture::new(6), Fixture::new(6).cooldown(), Fixture::new(6).scaling_up()] {

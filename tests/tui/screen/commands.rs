@@ -232,7 +232,7 @@ fn the_help_starts_with_the_keys_of_the_page_and_leads_to_all_keys() {
 #[test]
 fn a_number_of_droplets_counts_from_the_present_even_if_the_display_was_paused() {
     let mut screen = Screen::new(Fixture::new(6).max(9));
-    screen.keys(" ");
+    screen.keys("Z");
     screen.update_observation(|observation| observation.members.truncate(4));
     screen.keys(":scale 3");
     screen.press(KeyCode::Enter);
@@ -293,5 +293,5 @@ fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
         let is_change = |task: &Task| matches!(task, Task::Send(_) | Task::Suspend);
         assert!(!tasks.iter().any(is_change), "{text}: {tasks:?}");
     }
-    typed(Fixture::new(4).demo(), "fai").expect("Fail: make the droplet's requests fail");
+    typed(Fixture::new(4).demo(), "fai").expect("Fail requests: on the selected droplet");
 }

@@ -198,7 +198,7 @@ fn nothing_is_confirmed_on_a_screen_that_is_too_small_to_read_it() {
 #[test]
 fn a_frozen_display_dates_its_headline() {
     let mut screen = Screen::new(Fixture::new(3));
-    screen.keys(" ");
+    screen.keys("Z");
     screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
 
     let text = screen.text();
@@ -210,17 +210,17 @@ fn a_frozen_display_dates_its_headline() {
 #[test]
 fn a_display_that_is_frozen_again_does_not_say_the_opposite() {
     let mut screen = Screen::new(Fixture::new(3));
-    screen.keys(" w");
+    screen.keys("Zw");
     screen.keys("i");
     screen.expect("no longer frozen");
-    screen.keys(" ");
+    screen.keys("Z");
     screen.expect_absent("no longer frozen");
 }
 
 #[test]
 fn a_paused_display_continues_before_anything_is_changed() {
     let mut screen = Screen::new(Fixture::new(3));
-    screen.keys(" ");
+    screen.keys("Z");
     screen.expect("FROZEN");
     screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
     screen.expect_absent("web004");

@@ -151,7 +151,7 @@ fn the_limits_are_visible_at_every_size_even_if_droplets_are_missing() {
 
 #[test]
 fn the_header_only_says_healthy_if_the_headline_cannot() {
-    for (keys, is_said) in [("", false), ("w", false), ("o", true), (" ", true)] {
+    for (keys, is_said) in [("", false), ("w", false), ("o", true), ("Z", true)] {
         let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
         screen.keys(keys);
         assert_eq!(row(&screen, 0).contains("● healthy"), is_said, "{}", screen.text());
@@ -247,7 +247,7 @@ fn scaling_by_hand_says_from_how_many_droplets_to_how_many() {
 #[test]
 fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
     let mut screen = small(Fixture::new(3).api_down());
-    screen.keys(" ");
+    screen.keys("Z");
     assert!(row(&screen, 0).contains("e Events  R Release  w Why  ✗"));
     screen.expect("FROZEN");
     screen.expect("data from 2m ago");
@@ -257,7 +257,7 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
 fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
     let state = with_targets(Fixture::new(3).max(3).manual(), &[(100.0, 150.0); 8]);
     let mut screen = Screen::with(state, fixtures::options(), SMALL);
-    screen.keys(" ");
+    screen.keys("Z");
     assert!(row(&screen, 0).ends_with("  no auto"), "{}", screen.text());
     screen.expect("! overloaded");
 }

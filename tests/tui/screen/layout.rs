@@ -64,7 +64,7 @@ fn the_panels_of_the_overview_move_in_the_same_way() {
 #[test]
 fn the_time_bar_leads_into_the_past_where_every_panel_can_be_selected() {
     let mut screen = grid();
-    screen.expect("space freeze ━");
+    screen.expect("Z freeze ━");
     screen.keys(" hh");
     screen.expect("━← 11:59:58 →─");
 

@@ -582,7 +582,7 @@ fn a_dialog_only_has_the_id_of_a_droplet_whose_name_is_ambiguous() {
 #[test]
 fn the_header_only_names_the_trouble_while_the_headline_does_not_show_the_present() {
     let has_word = |screen: &Screen| screen.text().lines().next().unwrap().contains("1 unhealthy");
-    for (keys, expected) in [("", false), ("w", false), ("chh", false), ("u", false), (" ", true)] {
+    for (keys, expected) in [("", false), ("w", false), ("chh", false), ("u", false), ("Z", true)] {
         let mut screen = after(fail_check);
         screen.resize(120, 36);
         screen.keys(keys);

@@ -207,7 +207,7 @@ fn a_cluster_that_serves_nobody_is_down() {
         observation.members.iter_mut().for_each(|member| member.health = Health::Unhealthy);
     });
     screen.expect("✗ Down");
-    screen.keys(" ");
+    screen.keys("Z");
     screen.expect("✗ down: 0 of 3 serving");
 }
 

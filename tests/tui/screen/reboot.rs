@@ -43,7 +43,7 @@ fn only_the_palette_cuts_the_power() {
 #[test]
 fn nothing_can_be_confirmed_at_the_minimum_or_without_changes() {
     for (fixture, min, reason) in [
-        (Fixture::new(3), 3, "fewer than the minimum"),
+        (Fixture::new(3).max(3), 3, "Fewer droplets than the minimum"),
         (Fixture::new(3).read_only(), 1, "--read-only"),
         (Fixture::new(3).dry_run(), 1, "--dry-run"),
     ] {

@@ -194,14 +194,14 @@ fn a_newer_recording_changes_no_cell_of_a_frozen_overview() {
     let (state, past) = recorded_night(3);
     let mut screen = Screen::with(state, fixtures::options(), (120, 36));
     let without_recording = screen.buffer().clone();
-    screen.keys(" ");
+    screen.keys("Z");
     let frozen = screen.buffer().clone();
 
     screen.app.set_past(past);
     screen.draw();
     assert_eq!(*screen.buffer(), frozen);
 
-    screen.keys(" ");
+    screen.keys("Z");
     screen.expect_absent("FROZEN");
     assert_ne!(*screen.buffer(), without_recording, "the recording is shown afterwards");
 }

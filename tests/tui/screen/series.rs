@@ -63,7 +63,6 @@ fn some_replacements_cannot_be_confirmed() {
 fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
     for (key, percent, warning) in [
         ("b", 62.0, "Responses may get slow"),
-        ("b", 75.0, "Requests may fail"),
         ("d", 62.0, "Responses may get slow"),
         ("d", 75.0, "overloaded"),
         ("D", 62.0, "Without web002, the others have more to do"),
@@ -73,6 +72,15 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
         screen.expect(warning);
         assert_eq!(screen.keys("y").len(), 1, "{key} {percent}");
     }
+
+    let mut overloaded = screen(Fixture::new(3), 75.0);
+    overloaded.keys("b");
+    overloaded.expect("Add and reboot (y)");
+    overloaded.expect("type :reboot web002");
+    overloaded.keys("n:reboot web002");
+    overloaded.press(KeyCode::Enter);
+    overloaded.expect("Requests may fail");
+    assert_eq!(overloaded.keys("y").len(), 1);
 
     for key in ["b", "d"] {
         let mut screen = screen(Fixture::new(3), 55.0);

@@ -20,6 +20,8 @@ pub struct Session {
     pub screen: Screen,
     pub keyboard: Keyboard,
     now: Instant,
+    /// Whether dialogs and messages age.
+    does_time_pass: bool,
     pub frames: usize,
     pub tasks: Vec<Task>,
 }
@@ -29,10 +31,24 @@ impl Session {
         let mut screen = Screen::with(fixture.max(9).build(), fixtures::options(), (80, 24));
         screen.keys(keys);
         let keyboard = Keyboard::default();
-        Self { screen, keyboard, now: Instant::now(), frames: 0, tasks: Vec::new() }
+        Self {
+            screen,
+            keyboard,
+            now: Instant::now(),
+            does_time_pass: false,
+            frames: 0,
+            tasks: Vec::new(),
+        }
+    }
+
+    pub fn with_passing_time(self) -> Self {
+        Self { does_time_pass: true, ..self }
     }
 
     fn turn(&mut self) {
+        if self.does_time_pass {
+            self.screen.app.stop_time_at(self.now);
+        }
         self.tasks.extend(self.keyboard.handle(&mut self.screen.app, self.now));
         if self.keyboard.frame_waits_until(self.now).is_none() {
             self.screen.draw();
@@ -89,7 +105,7 @@ impl Session {
                     | Command::Range { .. }
                     | Command::Inspect { .. }
             ),
-            other => matches!(other, Task::Ssh(_)),
+            other => matches!(other, Task::Ssh(_) | Task::StartJob(_) | Task::EditConfig { .. }),
         };
         self.tasks.drain(..).filter(is_change).collect()
     }

@@ -2,6 +2,7 @@
 
 use dropscale::cluster::Presence;
 use dropscale::config::parse_str;
+use dropscale::tui::job::JobKind;
 
 use super::*;
 
@@ -17,8 +18,6 @@ fn configured() -> Screen {
 #[test]
 fn a_setting_is_answered_with_its_line_and_file() {
     for (typed, place, line) in [
-        (":target 50", "Change line 8 of /etc/web.toml", "target.cpu = 50"),
-        (":target.cpu = 50%", "Change line 8 of /etc/web.toml", "target.cpu = 50"),
         (":max 12", "Change line 7 of /etc/web.toml", "max = 12"),
         (":min 2", "Add this to /etc/web.toml, under [clusters.web]", "min = 2"),
     ] {
@@ -27,6 +26,18 @@ fn a_setting_is_answered_with_its_line_and_file() {
         screen.expect(place);
         screen.expect(line);
         assert_eq!(screen.press(KeyCode::Enter), [], "{typed}");
+    }
+}
+
+#[test]
+fn a_target_is_backtested_above_its_line() {
+    for typed in [":target 50", ":target.cpu = 50%"] {
+        let mut screen = configured();
+        let job = pane::start(&mut screen, typed);
+        let words = ["backtest", "--targets", "50"].map(str::to_owned);
+        assert_eq!(job.kind, JobKind::Command(words.into()));
+        screen.expect("Change line 8 of /etc/web.toml");
+        screen.expect("target.cpu = 50");
     }
 }
 

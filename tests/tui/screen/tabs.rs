@@ -173,7 +173,7 @@ fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
 
 #[test]
 fn the_key_of_the_overview_returns_to_the_present() {
-    for keys in ["chh", "chhw", "chh<", " ", "w "] {
+    for keys in ["chh", "chhw", "chh<", "Z", "w "] {
         let mut screen = Screen::new(Fixture::new(4));
         screen.keys(keys);
         let is_past = |screen: &Screen| {
@@ -195,7 +195,7 @@ fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
         (overloaded(busy().manual()), "w Why  ✗ too few  no auto"),
     ] {
         let mut screen = Screen::with(state, fixtures::options(), (80, 24));
-        screen.keys(" ");
+        screen.keys("Z");
         assert!(screen.text().lines().next().unwrap().ends_with(end), "{}", screen.text());
     }
 
@@ -210,7 +210,7 @@ fn a_state_without_room_in_the_header_moves_to_the_footer() {
     let mut state = Fixture::new(3).api_down().build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
     let mut screen = Screen::with(state, fixtures::options(), (80, 24));
-    screen.keys(" ");
+    screen.keys("Z");
     let text = screen.text();
     assert!(text.lines().last().unwrap().contains("✗ API"), "{text}");
 }

@@ -64,7 +64,7 @@ const WORDS: [&str; 48] = [
 ];
 
 /// The keys that open every page and dialog. Text fields are left out, because they take text.
-const PLACES: [&str; 25] = [
+const PLACES: [&str; 29] = [
     "",
     "j",
     "j\r",
@@ -78,7 +78,11 @@ const PLACES: [&str; 25] = [
     "c",
     "fj",
     "0",
+    "Z",
     " ",
+    "j j ",
+    "j j b",
+    ":run --rolling id\r",
     "?",
     "s",
     "x",

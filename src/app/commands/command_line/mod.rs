@@ -3,6 +3,7 @@
 pub(super) mod habits;
 pub mod help;
 pub mod palette;
+mod palette_run;
 
 use clap::{CommandFactory, Parser, Subcommand};
 

@@ -17,7 +17,13 @@ use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 pub fn plan_input<'a>(evaluation: &'a Evaluation, session: &'a Session) -> PlanInput<'a> {
-    PlanInput { evaluation, spec: session.spec(), configured: session.policy(), options: CONFIRMED }
+    PlanInput {
+        evaluation,
+        spec: session.spec(),
+        configured: session.policy(),
+        options: CONFIRMED,
+        follows_other_work: false,
+    }
 }
 
 /// Returns the field `temporary_clone` of a result in JSON.

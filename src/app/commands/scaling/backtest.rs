@@ -16,7 +16,7 @@ use crate::app::program::lookup::{Lookup, Opened};
 use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
-use crate::config::{self, Environment};
+use crate::config::{self, Config, Environment};
 use crate::control::backtest::replay::{self, Droplets, ForecastGap};
 use crate::control::backtest::report::{
     BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, ReportRow, assumed_capacity,
@@ -68,6 +68,9 @@ pub fn positive(text: &str) -> Result<f64, String> {
     }
 }
 
+/// The columns of the chart's labels.
+const AXIS_COLUMNS: usize = 8;
+
 const DAY: Duration = Duration::from_hours(24);
 
 /// The shortest period of known traffic that is worth a replay.
@@ -95,12 +98,45 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let Backtest { report, bottlenecks, forecast_gap } = if let Some(file) = &args.trace {
-        replay_file(file, args, global, environment, console).await?
-    } else {
+    let Some(file) = &args.trace else {
         let opened = Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?;
-        replay_cluster(args, opened.subject()).await?
+        return run_on(args, opened.subject(), console).await;
     };
+
+    let traffic = read_traffic_file(file, args, console)?;
+    let backtest = if has_config(global, environment) {
+        let config = config::load(&global.flags, environment)?;
+        let session = Session::open(global, environment, console);
+        replay_file(traffic, args, Some((&config, session)), console).await?
+    } else {
+        replay_file(traffic, args, None, console).await?
+    };
+    show(backtest, console)
+}
+
+/// Like [`run`], for a cluster or a group that is open already.
+pub async fn run_on(
+    args: &BacktestArgs,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let Some(file) = &args.trace else {
+        let replaying = console.activity("Reading the past traffic, and replaying it", None);
+        let backtest = replay_cluster(args, subject).await?;
+        drop(replaying);
+        return show(backtest, console);
+    };
+
+    let cluster = match subject {
+        Subject::Cluster(session) => Some((&session.config, Ok(session.clone()))),
+        Subject::Group(_) => None,
+    };
+    let traffic = read_traffic_file(file, args, console)?;
+    show(replay_file(traffic, args, cluster, console).await?, console)
+}
+
+fn show(backtest: Backtest, console: Console) -> Result<Exit, Failure> {
+    let Backtest { report, bottlenecks, forecast_gap } = backtest;
     if let Some(ForecastGap { time, why }) = forecast_gap {
         let time = format_duration(time);
         console.warn(&format!("the forecast was not in use for {time}, because {why}"));
@@ -168,14 +204,18 @@ fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> 
     Err(Failure::new(Exit::Failed, text))
 }
 
-/// Replays a file. Configuration and cluster are used if there are any.
-async fn replay_file(
+/// The traffic of a file's last days.
+struct FileTraffic {
+    earlier: Vec<Sample>,
+    traffic: Traffic,
+    unit: TraceUnit,
+}
+
+fn read_traffic_file(
     file: &Path,
     args: &BacktestArgs,
-    global: &Global,
-    environment: &Environment,
     console: Console,
-) -> Result<Backtest, Failure> {
+) -> Result<FileTraffic, Failure> {
     let (trace, source) = read_file(file, &args.trace_options)?;
     console.note(&format!("{}: {trace}", file.display()));
     console.note(&source.to_string());
@@ -184,10 +224,20 @@ async fn replay_file(
     let (earlier, traffic) = split(&trace.samples, args.days);
     let traffic = require_requests(traffic, &trace, args.days)
         .map_err(|problem| Failure::new(Exit::Usage, format!("{}: {problem}", file.display())))?;
+    Ok(FileTraffic { earlier, traffic, unit: trace.unit })
+}
 
-    let has_config = has_config(global, environment);
-    let config = if has_config {
-        config::load(&global.flags, environment)?
+/// Replays a file, with the configuration and the droplets of a cluster if there is one.
+async fn replay_file(
+    FileTraffic { earlier, traffic, unit }: FileTraffic,
+    args: &BacktestArgs,
+    cluster: Option<(&Config, Result<Session, Failure>)>,
+    console: Console,
+) -> Result<Backtest, Failure> {
+    let (config, session) = cluster.unzip();
+    let has_config = config.is_some();
+    let config = if let Some(config) = config {
+        config.clone()
     } else {
         console.note(
             "No configuration found: using the default settings and the recommended CPU target",
@@ -200,13 +250,11 @@ async fn replay_file(
         policy.forecast = ForecastMode::Off;
     }
 
-    let (price, Measured { past, bottlenecks }) = if has_config {
-        read_droplets(Session::open(global, environment, console), console).await
-    } else {
-        (None, Measured::default())
+    let (price, Measured { past, bottlenecks }) = match session {
+        Some(session) => read_droplets(session, console).await,
+        None => (None, Measured::default()),
     };
-    let input =
-        BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
+    let input = BacktestInput { earlier, ..input(args, traffic, Some(unit), past, price, &policy) };
     let (report, forecast_gap) =
         Report::new(input, &bottlenecks, &args.targets, &cluster.spec, &policy);
     Ok(Backtest { report, bottlenecks, forecast_gap })
@@ -390,8 +438,10 @@ fn chart_section(
     let mut text = format!("\n{title}   {legend}\n");
 
     let BacktestInput { traffic, droplets, .. } = input;
+    let room = style.width.map_or(usize::MAX, |columns| columns.saturating_sub(AXIS_COLUMNS));
+    let width = room.clamp(chart::WIDTH / 2, chart::WIDTH);
     let columns =
-        chart::columns(traffic, droplets.capacity, bottlenecks, &row.outcome.serving, chart::WIDTH);
+        chart::columns(traffic, droplets.capacity, bottlenecks, &row.outcome.serving, width);
     text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
 
     let at_maximum = row.outcome.overloaded_at_maximum;

@@ -9,6 +9,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::jobs::{Connection, InterfaceJobs};
 use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::config_watch::{ConfigWatch, keep_identity};
 use crate::app::program::console::{Console, Style, safe};
@@ -32,7 +33,7 @@ use crate::control::worker::{
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes};
 use crate::io::multiplexer::OuterTerminal;
-use crate::io::ssh::ConfiguredHooks;
+use crate::io::ssh::{ConfiguredHooks, RemoteShell};
 use crate::model::cluster::{Group, ToAdvice, advise};
 use crate::tui::{
     self, Appearance, Colors, Options, TerminalSettings, Theme, ThemeChoice, ThemeError, TuiError,
@@ -122,6 +123,9 @@ fn watch_account(
     account.client.stop_waiting_for_limits();
     let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup, None);
     repeat_warnings(&sources.handle, &account.config, global, environment);
+    let connection = Connection::Account(Box::new(account.clone()));
+    let shell = Arc::new(account.config.ssh.clone());
+    let options = with_jobs(options, &runtime, connection, shell, global, environment);
     let (_sender, options) =
         watch::channel(Options { cluster, first_page, command_flags, ..options });
     show(runtime, sources, options, appearance, None)
@@ -149,6 +153,7 @@ fn show_clusters(
         dry_run: session.dry_run,
         journal_writer: session.journal_writer(),
         live: Some(Arc::new(Arc::clone(&session.hooks))),
+        shell: session.hooks.clone(),
         reloaded: reloaded.clone(),
         ..Setup::new(clusters.collect(), random_nonces())
     };
@@ -157,6 +162,10 @@ fn show_clusters(
     let Detected { options, appearance } = detect(global, Some(config), environment, console)?;
     let options = with_config(config, options);
     let command_flags = ClusterFlags::with_cluster(global, None).flags;
+    let runtime = runtime()?;
+    let connection = Connection::Clusters(Box::new(session.clone()));
+    let options =
+        with_jobs(options, &runtime, connection, session.hooks.clone(), global, environment);
     let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
         first_page: first_page.or(shows_clusters.then_some(PageName::Clusters)),
@@ -164,7 +173,6 @@ fn show_clusters(
         ..options
     });
 
-    let runtime = runtime()?;
     session.client.stop_waiting_for_limits();
     let mut sources = start(
         &runtime,
@@ -429,6 +437,26 @@ pub fn with_config(config: &Config, options: Options) -> Options {
         has_braille: options.has_braille && config.charts == "braille",
         ..options
     }
+}
+
+/// Lets the interface run commands for its pane.
+pub fn with_jobs(
+    options: Options,
+    runtime: &Runtime,
+    connection: Connection,
+    shell: Arc<dyn RemoteShell>,
+    global: &Global,
+    environment: &Environment,
+) -> Options {
+    let jobs = InterfaceJobs {
+        runtime: runtime.handle().clone(),
+        connection,
+        shell,
+        global: global.clone(),
+        environment: environment.clone(),
+        is_ascii: options.ascii,
+    };
+    Options { jobs: Some(Arc::new(jobs)), ..options }
 }
 
 /// The runtime of the control loop. One thread is enough, since the control loop mostly waits for

@@ -4,5 +4,6 @@ pub(super) mod cost;
 pub(super) mod history;
 pub(super) mod info;
 pub(super) mod interface;
+pub(super) mod jobs;
 pub(super) mod status;
 pub(super) mod top;

@@ -19,6 +19,8 @@ use std::time::{Duration, Instant};
 pub use board::{Board, Gauge, Row, StepEnd};
 use tokio::sync::oneshot;
 
+use super::capture::Capture;
+
 use self::layout::Layout;
 use self::terminal::Terminal;
 use super::console::Style;
@@ -85,7 +87,13 @@ struct Requests {
 
 /// A guard for a line about ongoing work. The line is shown until the guard is dropped.
 #[must_use]
-pub struct Activity(Option<(&'static Screen, u64)>);
+pub struct Activity(Option<ActivityPlace>);
+
+#[derive(Clone, Copy)]
+enum ActivityPlace {
+    Screen(&'static Screen, u64),
+    Pane(&'static Capture),
+}
 
 /// A guard for an API request, which counts as unanswered until the guard is dropped.
 pub struct PendingRequest(&'static Screen, u64);
@@ -182,7 +190,7 @@ impl Screen {
         let number = state.take_number();
         let wait = Wait { text: text.to_owned(), since: Instant::now(), expected };
         state.activities.insert(number, wait);
-        Activity(Some((self, number)))
+        Activity(Some(ActivityPlace::Screen(self, number)))
     }
 
     pub fn start_request(&'static self) -> PendingRequest {
@@ -296,19 +304,32 @@ impl Activity {
         Self(None)
     }
 
+    pub fn captured(capture: &'static Capture, text: &str) -> Self {
+        capture.set_progress(Some(text));
+        Self(Some(ActivityPlace::Pane(capture)))
+    }
+
     pub fn set_text(&self, text: &str) {
-        if let Some((screen, number)) = self.0
-            && let Some(wait) = screen.state().activities.get_mut(&number)
-        {
-            text.clone_into(&mut wait.text);
+        match self.0 {
+            Some(ActivityPlace::Screen(screen, number)) => {
+                if let Some(wait) = screen.state().activities.get_mut(&number) {
+                    text.clone_into(&mut wait.text);
+                }
+            }
+            Some(ActivityPlace::Pane(capture)) => capture.set_progress(Some(text)),
+            None => {}
         }
     }
 }
 
 impl Drop for Activity {
     fn drop(&mut self) {
-        if let Some((screen, number)) = self.0 {
-            screen.state().activities.remove(&number);
+        match self.0 {
+            Some(ActivityPlace::Screen(screen, number)) => {
+                screen.state().activities.remove(&number);
+            }
+            Some(ActivityPlace::Pane(capture)) => capture.set_progress(None),
+            None => {}
         }
     }
 }

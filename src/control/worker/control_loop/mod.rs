@@ -6,6 +6,7 @@
 //! - `detail` fetches more about the droplet that is shown, as often as `detail_schedule` allows.
 //! - `review` reads what changes rarely, and `shared_cache` shares the metrics with commands.
 //! - `expected` and `substitute` tell the interface what the cluster will look like.
+//! - `series_state` has what the interface shows of its series.
 
 pub mod account;
 mod at_start;
@@ -18,6 +19,7 @@ pub mod expected;
 pub mod outage;
 pub mod records;
 pub mod review;
+pub mod series_state;
 pub mod shared_cache;
 pub mod start;
 pub mod start_time;

@@ -26,6 +26,7 @@ use crate::control::worker::controller::runner::Cancellation;
 use crate::io::cloud::Cloud;
 use crate::io::hook::Hooks;
 use crate::io::live::LiveSource;
+use crate::io::ssh::{NoShell, RemoteShell};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
 
@@ -60,6 +61,8 @@ pub struct Setup {
     pub range: Duration,
     /// The live samples for the fast path.
     pub live: Option<Arc<dyn LiveSource>>,
+    /// Runs the command of a series.
+    pub shell: Arc<dyn RemoteShell>,
     /// Brings changes of the configuration to running work.
     pub reloaded: ReloadedSettings,
 }
@@ -79,6 +82,7 @@ impl Setup {
             journal_writer: None,
             range: Duration::from_secs(3600),
             live: None,
+            shell: Arc::new(NoShell),
             reloaded: ReloadedSettings::default(),
         }
     }
@@ -126,6 +130,7 @@ pub(super) struct Shared {
     pub host: Arc<str>,
     pub journal_writer: Option<Arc<JournalWriter>>,
     pub live: Option<Arc<dyn LiveSource>>,
+    pub shell: Arc<dyn RemoteShell>,
     pub cache: Option<SharedCache>,
     /// The reason why nothing may be changed, if there is one.
     pub refusal: Option<Refusal>,
@@ -141,7 +146,7 @@ impl Shared {
         policy: &Arc<Policy>,
         range: Duration,
     ) -> Controller {
-        Controller::new(
+        let mut controller = Controller::new(
             Arc::clone(&self.cloud),
             Arc::clone(&self.hooks),
             Arc::clone(spec),
@@ -151,7 +156,9 @@ impl Shared {
         )
         .with_host(Arc::clone(&self.host))
         .with_reloaded(self.reloaded.clone())
-        .with_journal(self.journal_writer.clone())
+        .with_journal(self.journal_writer.clone());
+        controller.shell = Arc::clone(&self.shell);
+        controller
     }
 
     pub fn update(&self, index: usize, change: impl FnOnce(&mut ClusterState)) {
@@ -193,6 +200,7 @@ pub(crate) fn start_with_cache(
         host: setup.host,
         journal_writer: setup.journal_writer,
         live: setup.live,
+        shell: setup.shell,
         cache,
         refusal,
         stopped: stopped.clone(),
@@ -380,6 +388,8 @@ fn recipients<'a>(
         | Command::Withdraw { cluster }
         | Command::WithdrawTakeOut { cluster, .. }
         | Command::Replace { cluster, .. }
+        | Command::Series { cluster, .. }
+        | Command::StopSeries { cluster }
         | Command::PutBack { cluster, .. }
         | Command::Range { cluster, .. }
         | Command::Inspect { cluster, .. }

@@ -11,6 +11,7 @@ use super::account::AccountOverview;
 use super::cluster_task::queue::Lane;
 use super::event::Event;
 use super::outage::Retry;
+use super::series_state::SeriesState;
 use super::start_time::Workload;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -116,6 +117,8 @@ pub struct ClusterState {
     pub(crate) workload: Workload,
     /// The clone that this process is replacing. Its reservation only shows at the next refresh.
     pub(crate) being_replaced: Option<DropletId>,
+    /// The running series of this process, or its last one.
+    pub series: Option<Arc<SeriesState>>,
     /// The last change that has gained a warning while it waited, and so has not started.
     pub(crate) unconfirmed: Option<Arc<WaitingChange>>,
 }
@@ -151,6 +154,7 @@ impl ClusterState {
             evaluation: None,
             group_report: None,
             being_replaced: None,
+            series: None,
             metrics_outage: None,
             workload: Workload::default(),
             unconfirmed: None,

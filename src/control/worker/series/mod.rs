@@ -36,7 +36,7 @@ pub enum RollingWork {
 }
 
 impl RollingWork {
-    fn batch_size(&self) -> usize {
+    pub(crate) fn batch_size(&self) -> usize {
         match self {
             Self::Reboot(_) => 1,
             Self::Command { batch_size, .. } => batch_size.get(),
@@ -74,6 +74,12 @@ pub(crate) struct SkippedDroplet {
     pub droplet: SeriesDroplet,
     /// The end of a sentence that starts with the name.
     pub reason: &'static str,
+}
+
+impl SkippedDroplet {
+    pub fn describe(&self) -> String {
+        format!("{} is skipped: it {}", self.droplet.name, self.reason)
+    }
 }
 
 /// The clones that are added before the first step.
@@ -180,6 +186,11 @@ impl RollingSeries {
     pub(crate) fn batches(&self) -> Vec<Vec<DropletId>> {
         let ids: Vec<DropletId> = self.waiting.iter().map(|droplet| droplet.id).collect();
         ids.chunks(self.work.batch_size()).map(<[DropletId]>::to_vec).collect()
+    }
+
+    /// Returns the number of steps that are left.
+    pub(crate) fn count_steps(&self) -> usize {
+        self.waiting.len().div_ceil(self.work.batch_size())
     }
 
     /// Returns the droplets of the running step, or of the next one.

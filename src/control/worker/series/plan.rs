@@ -30,6 +30,8 @@ pub(crate) struct PlanInput<'a> {
     /// The policy before the schedule and temporary limits.
     pub configured: &'a Policy,
     pub options: PlanOptions<'a>,
+    /// Whether the cluster is only expected, after running work, so that its load is unknown.
+    pub follows_other_work: bool,
 }
 
 pub(crate) struct SeriesPlan {
@@ -215,8 +217,7 @@ impl RollingSeries {
         plan.text.prepend(format!("One at a time{promise}:"));
         plan.add_reservation();
         for skipped in &self.skipped {
-            plan.warnings
-                .push(format!("{} is skipped: it {}", skipped.droplet.name, skipped.reason));
+            plan.warnings.push(skipped.describe());
         }
         Ok(plan)
     }
@@ -243,7 +244,9 @@ pub(crate) fn series_duration(
     spec: &ClusterSpec,
 ) -> Duration {
     let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-    let mut total = RETURN_TIME * steps;
+    // No step takes much longer than the configured waits allow.
+    let step = RETURN_TIME.min(spec.timing.drain + spec.timing.health);
+    let mut total = step * steps;
     if observation.scaled_by().is_some() {
         let pause = observation.refresh_interval(spec.timing.poll) * REFRESHES_FOR_AUTOSCALING;
         total += pause * steps.saturating_sub(1);
@@ -282,9 +285,11 @@ fn check_batches(
 
 fn find_overload(batches: &[Vec<DropletId>], input: PlanInput<'_>) -> Option<Overload> {
     // The series waits for other operations, which may add droplets.
-    let PlanInput { evaluation, spec, configured, .. } = input;
+    let PlanInput { evaluation, spec, configured, follows_other_work, .. } = input;
     let observation = &evaluation.observation;
-    if observation.lock().is_some() || observation.members.iter().any(Member::is_unfinished) {
+    let is_busy =
+        observation.lock().is_some() || observation.members.iter().any(Member::is_unfinished);
+    if is_busy || follows_other_work {
         return None;
     }
 

@@ -1,9 +1,11 @@
 //! Describes how far a series has come, and why it has ended early.
 
-use super::{Damage, DropletResult, RollingSeries, SeriesDroplet, TemporaryClone};
+use super::{Damage, DropletResult, RollingSeries, RollingWork, SeriesDroplet, TemporaryClone};
 use crate::control::scaling::{OperationEnd, ServerErrors};
 use crate::control::worker::DriverError;
+use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{Advice, Message, Observation, ToAdvice};
+use crate::util::advice::{self, CommandFlags, ShellCommand};
 use crate::util::text::capitalize;
 
 impl RollingSeries {
@@ -78,12 +80,34 @@ impl RollingSeries {
     }
 
     /// Returns the arguments that choose the droplets that are left, also an hour later.
-    pub(crate) fn arguments_for_rest(&self, observation: &Observation) -> Vec<String> {
+    fn arguments_for_rest(&self, observation: &Observation) -> Vec<String> {
         let argument = |left: &SeriesDroplet| match observation.droplet(left.id) {
             Some(droplet) => observation.argument_for(droplet),
             None => left.id.to_string(),
         };
         self.waiting.iter().map(argument).collect()
+    }
+
+    /// Returns the command line that does the same to the droplets that are left.
+    pub(crate) fn command_for_rest(&self, observation: &Observation) -> ShellCommand {
+        let rest = self.arguments_for_rest(observation);
+        match &self.work {
+            RollingWork::Reboot(method) => {
+                let flag = (*method == RebootMethod::PowerCycle).then(|| "--power-cycle".into());
+                advice::command(["reboot".to_owned()].into_iter().chain(rest).chain(flag))
+            }
+            RollingWork::Command { command, batch_size } => {
+                let on = shell_words::quote(&rest.join(",")).into_owned();
+                let seconds = command.limit.as_secs();
+                ShellCommand::Dropscale {
+                    arguments: format!(
+                        "run --rolling --batch {batch_size} --timeout {seconds}s --on {on}"
+                    ),
+                    flags: CommandFlags::default(),
+                    remote: Some(shell_words::quote(&command.line).into_owned()),
+                }
+            }
+        }
     }
 
     /// Returns what the command did on each droplet on which it was started, in the cluster's order.

@@ -88,7 +88,7 @@ impl Driver<'_> {
         }
 
         let reservation = self.prepare_reservation().await?;
-        self.start_counting(series.batches().len(), &reservation.nonce);
+        self.start_counting(series.count_steps(), &reservation.nonce);
         let end = reservation.during(self.run_each_step(series, tell)).await;
         self.position = None;
 

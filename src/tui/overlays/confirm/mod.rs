@@ -2,8 +2,10 @@
 //! were typed before it was drawn do not confirm it, and neither do keys that follow a change of
 //! the plan too quickly. "Cancel" is preselected.
 
+mod series;
 mod text;
 
+use std::mem;
 use std::time::{Duration, Instant};
 
 use ratatui::Frame;
@@ -11,6 +13,11 @@ use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::Line;
 
+pub use series::{RunRequest, SeriesRequest, confirm_reboot};
+use series::{
+    explain_run, explain_series, explain_stop, interrupt_series_jobs, run_on_all,
+    series_in_place_of,
+};
 use text::{
     advise_protection, end_protection, explain_operation, explain_put_back, explain_replacement,
     explain_waiting, interrupt_jobs, quit, remove_workers,
@@ -32,7 +39,7 @@ use crate::model::policy::Refusal;
 use crate::tui::status::removal::OwnRemoval;
 use crate::tui::view::{Context, Effect, Hint, Task, View};
 use crate::tui::widgets::{PAGE_ROWS, boxed_panel, scrolled, scrolled_text};
-use crate::util::text::capitalize;
+use crate::util::text::{capitalize, escape};
 
 /// After the plan has changed, it cannot be confirmed for this long.
 pub(super) const TIME_TO_READ: Duration = Duration::from_secs(1);
@@ -44,6 +51,7 @@ pub(super) enum NotConfirmed {
     Changed,
     Impossible,
     SecondQuestion,
+    TooSoon,
 }
 
 impl NotConfirmed {
@@ -53,6 +61,7 @@ impl NotConfirmed {
             Self::Changed => "the plan has just changed",
             Self::Impossible => "there is nothing to confirm",
             Self::SecondQuestion => "this is a second question",
+            Self::TooSoon => "the question has only just opened. Read it, and confirm again",
         };
         vec![Effect::Toast(Level::Warning, format!("Not confirmed: {why}"))]
     }
@@ -73,6 +82,16 @@ pub enum Question {
     EndProtection(DropletId),
     /// Take back the removal of these clones?
     PutBack(Vec<DropletId>),
+    /// Reboot these droplets, or run a command on them, in turn?
+    Series(SeriesRequest),
+    /// Reboot them although that interrupts jobs? This follows [`Self::Series`].
+    SeriesJobs(SeriesRequest),
+    /// Stop the series that is running?
+    StopSeries,
+    /// Run a command on these droplets at once?
+    Run(RunRequest),
+    /// Run it although no droplet was chosen? This follows [`Self::Run`].
+    RunOnAll(RunRequest),
     /// Withdraw the change that is waiting?
     Withdraw,
     /// Quit, although something stops with the program?
@@ -82,7 +101,14 @@ pub enum Question {
 impl Question {
     /// Returns true for a follow-up question, which opens as soon as the first one is confirmed.
     fn is_second(&self) -> bool {
-        matches!(self, Self::InterruptJobs(_) | Self::RemoveWorkers(_) | Self::EndProtection(_))
+        matches!(
+            self,
+            Self::InterruptJobs(_)
+                | Self::RemoveWorkers(_)
+                | Self::EndProtection(_)
+                | Self::SeriesJobs(_)
+                | Self::RunOnAll(_)
+        )
     }
 
     /// Returns the waiting change that blocks this question. A rollback replaces such a change, and
@@ -100,8 +126,15 @@ impl Question {
             | Self::InterruptJobs(_)
             | Self::Replace(_)
             | Self::EndProtection(_)
+            | Self::Series(_)
+            | Self::SeriesJobs(_)
             | Self::Withdraw => cluster.waiting_change(),
-            Self::RemoveWorkers(_) | Self::PutBack(_) | Self::Quit => None,
+            Self::RemoveWorkers(_)
+            | Self::PutBack(_)
+            | Self::StopSeries
+            | Self::Run(_)
+            | Self::RunOnAll(_)
+            | Self::Quit => None,
         }
     }
 }
@@ -119,12 +152,18 @@ impl From<&WaitingChange> for Question {
 #[derive(Default)]
 struct Dialog {
     title: String,
+    /// A line for the droplets, which is shown exactly as it is.
+    command: Option<String>,
     /// What happens, for the user.
     text: String,
     warnings: Vec<String>,
     /// The API requests, in a dry run.
     requests: Vec<ApiRequest>,
     button: Option<&'static str>,
+    /// Whether it can only be confirmed after a moment, so that no text that was typed does that.
+    needs_reading: bool,
+    /// Whether the key that withdraws a change stops the running series here.
+    stops_series: bool,
     effect: ConfirmedEffect,
 }
 
@@ -135,8 +174,12 @@ impl Dialog {
     }
 
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
-        let mut lines: Vec<Line> =
-            self.text.lines().map(|text| context.highlight(text.to_owned())).collect();
+        let mut lines = Vec::new();
+        if let Some(command) = &self.command {
+            let line = Line::styled(format!("  {}", escape(command)), context.theme().capacity);
+            lines.extend([line.bold(), Line::default()]);
+        }
+        lines.extend(self.text.lines().map(|text| context.highlight(text.to_owned())));
         if !self.warnings.is_empty() {
             lines.push(Line::default());
             lines.extend(self.warnings.iter().map(|text| warning(text.clone(), context)));
@@ -223,6 +266,8 @@ pub struct Confirm {
     scroll: u16,
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
+    /// The state for which it was last drawn.
+    drawn_generation: u64,
     changed_at: Option<Instant>,
     /// When the dialog was first drawn, or last refused a repeated confirmation.
     shown_at: Option<Instant>,
@@ -236,6 +281,7 @@ impl Confirm {
             shown_change: None,
             scroll: 0,
             drawn: None,
+            drawn_generation: 0,
             changed_at: None,
             shown_at: None,
         }
@@ -255,7 +301,15 @@ impl Confirm {
             Question::Withdraw => {
                 Dialog::explaining("Withdraw", "No change is waiting any more.".to_owned())
             }
-            Question::Operate(change) => explain_operation(context, change),
+            Question::Operate(change) => match series_in_place_of(change, context) {
+                Some(request) => explain_series(context, &request),
+                None => explain_operation(context, change),
+            },
+            Question::Series(request) => explain_series(context, request),
+            Question::SeriesJobs(request) => interrupt_series_jobs(context, request),
+            Question::StopSeries => explain_stop(context),
+            Question::Run(request) => explain_run(context, request),
+            Question::RunOnAll(request) => run_on_all(context, request),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::RemoveWorkers(resize) => remove_workers(context, resize),
             Question::Replace(id) => explain_replacement(context, *id),
@@ -289,6 +343,9 @@ impl Confirm {
         if drawn.effect != dialog.effect || !had_time_to_read {
             return NotConfirmed::Changed.report();
         }
+        if dialog.needs_reading && self.has_just_opened(context) {
+            return NotConfirmed::TooSoon.report();
+        }
 
         let ConfirmedEffect { tasks, next, .. } = dialog.effect;
         if let Some(question) = next {
@@ -300,8 +357,29 @@ impl Confirm {
     /// Returns true while the key or the click that has answered the first question could also
     /// answer this one.
     fn is_repeated(&self, context: &Context) -> bool {
-        self.question.is_second()
-            && self.shown_at.is_none_or(|at| context.time_since(at) < TIME_TO_READ)
+        self.question.is_second() && self.has_just_opened(context)
+    }
+
+    fn has_just_opened(&self, context: &Context) -> bool {
+        self.shown_at.is_none_or(|at| context.time_since(at) < TIME_TO_READ)
+    }
+
+    fn stops_series(&self) -> bool {
+        self.drawn.as_ref().is_some_and(|drawn| drawn.stops_series)
+    }
+
+    /// Returns the dialog for this frame. Planning a series of many droplets takes too long for each
+    /// key, and only a new state changes it.
+    fn next_dialog(&mut self, context: &Context) -> Dialog {
+        let is_series = matches!(self.question, Question::Series(_) | Question::SeriesJobs(_));
+        let generation = mem::replace(&mut self.drawn_generation, context.state.generation);
+        if is_series
+            && generation == context.state.generation
+            && let Some(drawn) = self.drawn.take()
+        {
+            return drawn;
+        }
+        self.describe_effect(context)
     }
 
     /// Returns the label of the button that confirms.
@@ -327,7 +405,8 @@ impl View for Confirm {
     /// Lets the dialog accept keys such as the one that opened it, so a double press is not text.
     fn borrowed_keys(&self) -> &'static [KeyAction] {
         match self.question {
-            _ if self.shown_change.is_some() => &[KeyAction::Withdraw],
+            Question::StopSeries => &[KeyAction::Withdraw],
+            _ if self.shown_change.is_some() || self.stops_series() => &[KeyAction::Withdraw],
             Question::PutBack(_) | Question::Operate(Change::Attach(_)) => {
                 &[KeyAction::Operate(KeyOperation::Attach)]
             }
@@ -350,6 +429,12 @@ impl View for Confirm {
             KeyAction::Accept => self.accept(context),
             KeyAction::Open if self.is_accept_selected => self.accept(context),
             KeyAction::Open | KeyAction::Back => self.cancel(),
+            KeyAction::Withdraw if self.question == Question::StopSeries || self.stops_series() => {
+                vec![
+                    Effect::Close,
+                    Command::StopSeries { cluster: context.settings.cluster }.into(),
+                ]
+            }
             KeyAction::Withdraw => {
                 let cluster = context.settings.cluster;
                 let withdraw = match self.shown_change.as_ref().and_then(WaitingChange::taken_out) {
@@ -370,7 +455,7 @@ impl View for Confirm {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let dialog = self.describe_effect(context);
+        let dialog = self.next_dialog(context);
         self.shown_at.get_or_insert(context.instant);
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
             self.changed_at = Some(context.instant);

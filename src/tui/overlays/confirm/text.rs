@@ -17,9 +17,10 @@ use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_displaced, describe_start, name_change};
 use crate::tui::view::{Context, Task};
 use crate::util::advice;
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
-const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
+pub(super) const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
@@ -106,6 +107,7 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
             next: plan.ends_protection.then_some(Question::EndProtection(id)),
             droplets: plan.addition.map(|addition| addition.droplets),
         },
+        ..Dialog::default()
     }
 }
 
@@ -269,6 +271,7 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
             next,
             droplets: Some(plan.droplets),
         },
+        ..Dialog::default()
     }
 }
 
@@ -313,14 +316,21 @@ fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> 
     let observation = cluster.observation();
     let mut sentences = Vec::new();
     let halfway = |work: String| format!("dropscale is still {work}, and would stop halfway.");
+    let next =
+        if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
     if let Some(operation) = cluster.unfinished_change() {
-        let next =
-            if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
         sentences.push(halfway(operation.describe_work()) + next);
     } else if let Some(clone) = cluster.being_replaced.and_then(|id| observation?.droplet(id)) {
         sentences.push(halfway(Verb::REPLACE.ongoing(&clone.name)));
     }
 
+    if let Some(running) = cluster.running_series() {
+        let left = plural(running.series.waiting.len(), "droplet");
+        sentences.push(format!("This stops the series at once, with {left} left."));
+        if let Some(step) = running.running_step() {
+            sentences.push(halfway(step.describe_work()) + next);
+        }
+    }
     if let Some(name) = cluster.awaited_snapshot() {
         sentences.push(format!("Snapshot {name} is still taken, but not released."));
     }
@@ -344,6 +354,9 @@ pub(super) fn quit(context: &Context) -> Dialog {
         }
     }
 
+    if context.runs_command() {
+        lines.push("The command on the droplets is interrupted, and may keep running.".to_owned());
+    }
     if context.state.clusters.iter().any(|cluster| cluster.auto) {
         let elsewhere = if context.state.demo {
             ""

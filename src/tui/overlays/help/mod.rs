@@ -13,9 +13,10 @@ use crate::config::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{boxed_panel, command_style, note, overlay_area, rows_of, scrollbar};
 
-const SYMBOLS: [(&str, &str); 6] = [
+const SYMBOLS: [(&str, &str); 7] = [
     ("●", "healthy"),
     ("○", "being added or removed"),
+    ("• ▸ ✓", "marked, in its turn, and done"),
     ("▲ ▼", "scaling up and down"),
     ("~42%", "outdated"),
     ("—", "unknown, which is not zero"),

@@ -2,6 +2,7 @@
 
 use ratatui::style::Stylize;
 use ratatui::text::Line;
+use unicode_width::UnicodeWidthStr;
 
 use super::row;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
@@ -12,21 +13,23 @@ use crate::util::text::capitalize;
 /// A title, and the actions below it.
 type Section = (&'static str, &'static [KeyAction]);
 
-const SECTIONS: [Section; 6] = [
+const SECTIONS: [Section; 5] = [
     (
-        "Scale",
+        "Scale and release",
         &[
             KeyAction::Operate(KeyOperation::Up),
             KeyAction::Operate(KeyOperation::Down),
             KeyAction::ToggleAuto,
             KeyAction::Limits,
+            KeyAction::NewRelease,
+            KeyAction::RollBack,
         ],
     ),
-    ("Release", &[KeyAction::NewRelease, KeyAction::RollBack]),
     (
         "The selected droplet",
         &[
             KeyAction::Ssh,
+            KeyAction::Mark,
             KeyAction::Operate(KeyOperation::Reboot),
             KeyAction::Replace,
             KeyAction::Operate(KeyOperation::Detach),
@@ -77,6 +80,15 @@ const SECTIONS: [Section; 6] = [
     ),
 ];
 
+/// The commands of the palette that have no key, and are needed most.
+const COMMANDS: [(&str, &str); 4] = [
+    ("run", "Run a command"),
+    ("doctor", "Check setup"),
+    ("target", "Try a target"),
+    ("config", "Edit settings"),
+];
+
+/// The least width of a section's keys.
 const KEY_WIDTH: usize = 5;
 
 /// Returns the sections that apply here, each with its title. The first one has the other keys of
@@ -84,12 +96,23 @@ const KEY_WIDTH: usize = 5;
 pub fn sections(context: &Context, hints: &[Hint]) -> Vec<Vec<Line<'static>>> {
     let mut sections = Vec::new();
     add_section(&mut sections, "This page", page_rows(context, hints));
-    for (title, actions) in SECTIONS {
+    for (index, (title, actions)) in SECTIONS.into_iter().enumerate() {
         let available = actions.iter().filter(|action| has_effect(**action, context));
         let hints: Vec<Hint> = available.map(|action| action.hint()).collect();
         add_section(&mut sections, title, key_rows(context, &hints));
+        if index == 0 && context.cluster.group.is_none() {
+            add_section(&mut sections, "Commands", command_rows(context));
+        }
     }
     sections
+}
+
+fn command_rows(context: &Context) -> Vec<Line<'static>> {
+    let key = context.first_key(KeyContext::Page, KeyAction::Palette);
+    aligned(
+        context,
+        COMMANDS.map(|(name, label)| (format!("{key}{name}"), label.to_owned())).into(),
+    )
 }
 
 fn add_section(
@@ -124,10 +147,16 @@ fn key_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
         let keys: Vec<String> =
             group.iter().map(|(action, _)| context.first_key(KeyContext::Page, *action)).collect();
         if keys.iter().any(|key| !key.is_empty()) {
-            rows.push(row(context, &keys.join(" "), KEY_WIDTH, capitalize(group[0].1)));
+            rows.push((keys.join(" "), capitalize(group[0].1)));
         }
     }
-    rows
+    aligned(context, rows)
+}
+
+/// Returns rows of keys and their labels, with all labels in one column.
+fn aligned(context: &Context, rows: Vec<(String, String)>) -> Vec<Line<'static>> {
+    let width = rows.iter().map(|(keys, _)| keys.width()).fold(KEY_WIDTH, usize::max);
+    rows.into_iter().map(|(keys, label)| row(context, &keys, width, label)).collect()
 }
 
 /// Fills columns of about the same height, and splits no section.

@@ -1,6 +1,6 @@
 //! The columns of the droplet table, and their widths.
 
-use super::DropletTable;
+use super::{DropletTable, MARK_WIDTH};
 use crate::config::column::Column;
 use crate::model::cluster::{Member, Metric, Scope, Unit};
 use crate::tui::live::Live;
@@ -146,7 +146,8 @@ impl DropletTable<'_> {
             self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
         let indent = if self.column_set == ColumnSet::Account { 2 } else { 0 };
         let max_width = (table_width / 4).clamp(8, 28);
-        u16::try_from(longest + indent).unwrap_or(u16::MAX).clamp(8, max_width)
+        let mark = if self.shows_marks() { MARK_WIDTH } else { 0 };
+        u16::try_from(longest + indent).unwrap_or(u16::MAX).clamp(8, max_width) + mark
     }
 
     /// Returns the width of the status column, which only grows to fit the mark of a suspect.

@@ -34,6 +34,7 @@ use crate::model::cluster::{
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
+use crate::tui::marks::RowMark;
 use crate::tui::status::figures::Figures;
 use crate::tui::status::{Status, is_being_drained, stale_for};
 use crate::tui::theme::MetricLimits;
@@ -44,6 +45,9 @@ use crate::util::amount::dollars;
 const KEPT_BY_FILTER: usize = 8;
 
 const MAX_VALUE_WIDTH: u16 = 10;
+
+/// The columns of a mark and its space.
+const MARK_WIDTH: u16 = 2;
 
 /// The minimum terminal height for a border around the table, which takes room from droplets.
 const MIN_HEIGHT_WITH_BORDER: u16 = 30;
@@ -265,7 +269,7 @@ impl<'a> DropletTable<'a> {
     }
 
     fn counts(&self) -> Line<'static> {
-        let text = match self.context.cluster.observation() {
+        let mut text = match self.context.cluster.observation() {
             Some(seen) if self.is_filtered() => {
                 format!("{} of {}", self.members.len(), seen.count())
             }
@@ -276,6 +280,11 @@ impl<'a> DropletTable<'a> {
             }
             _ => String::new(),
         };
+        let marked = self.context.marks().len();
+        if self.shows_marks() && self.context.uses_marks() {
+            let separator = if text.is_empty() { "" } else { ", " };
+            text = format!("{marked} marked{separator}{text}");
+        }
         note(Span::styled(text, self.context.theme().label))
     }
 
@@ -315,6 +324,7 @@ impl<'a> DropletTable<'a> {
             Column::Metric(metric) => {
                 format!("{title:>width$}", width = value_width(metric).min(width).into()).into()
             }
+            Column::Name if self.shows_marks() => format!("  {title}").into(),
             _ => title.into(),
         }
     }
@@ -326,6 +336,10 @@ impl<'a> DropletTable<'a> {
             Column::Name if self.column_set == ColumnSet::Account => {
                 format!("  {}", fit_name(&droplet.name, usize::from(width).saturating_sub(2)))
                     .into()
+            }
+            Column::Name if self.shows_marks() => {
+                let name = fit_name(&droplet.name, width.saturating_sub(MARK_WIDTH).into());
+                Line::from(vec![self.row_mark(member), name.bold()])
             }
             Column::Name => fit_name(&droplet.name, width.into()).bold().into(),
             Column::Status => self.status(member).into(),
@@ -349,6 +363,21 @@ impl<'a> DropletTable<'a> {
                 Line::styled(fit(&self.note(member), width.into()), context.theme().warning)
             }
             Column::Program => self.activity(member, width).into(),
+        }
+    }
+
+    /// Returns true if each name follows its mark. Only the overview has marks.
+    fn shows_marks(&self) -> bool {
+        self.column_set == ColumnSet::Chosen && self.context.has_row_marks()
+    }
+
+    fn row_mark(&self, member: &Member) -> Span<'static> {
+        let theme = self.context.theme();
+        match self.context.row_mark(member.droplet.id) {
+            Some(RowMark::Done) => Span::styled("✓ ", theme.ok),
+            Some(RowMark::Current) => Span::styled("▸ ", theme.capacity).bold(),
+            Some(RowMark::Marked) => Span::styled("• ", theme.capacity).bold(),
+            None => "  ".into(),
         }
     }
 

@@ -132,10 +132,14 @@ impl DropletTable<'_> {
             Value::of_droplet(context, Metric::Cpu, member).span(context),
             " ".into(),
         ]);
-        let name_room = usize::from(area.width).saturating_sub(cpu.width() + AROUND_NAME);
+        let mut title = Line::default();
+        if self.shows_marks() && context.row_mark(member.droplet.id).is_some() {
+            title.push_span(self.row_mark(member));
+        }
+        let around = title.width() + cpu.width() + AROUND_NAME;
+        let name_room = usize::from(area.width).saturating_sub(around);
         let name = fit_name(&member.droplet.name, name_room).bold();
-        let mut title =
-            Line::from(if is_selected { name.patch_style(theme.selected) } else { name });
+        title.push_span(if is_selected { name.patch_style(theme.selected) } else { name });
 
         // The usual status needs no words.
         let is_healthy = Status::of_shown_droplet(member, context).level == Level::Done;

@@ -51,13 +51,13 @@ fn a_paused_display_reports_an_outage() {
         "only the header and a message are written: {}",
         pty.bytes() - bytes
     );
-    pty.keys(" ");
+    pty.keys("Z");
     pty.expect("Next attempt");
     assert!(!pty.text().contains("FROZEN"), "{}", pty.text());
 }
 
 fn pause(pty: &mut Pty) {
-    pty.keys(" ");
+    pty.keys("Z");
     pty.expect("FROZEN");
     pty.repaint();
 }

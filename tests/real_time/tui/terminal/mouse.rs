@@ -191,7 +191,7 @@ fn a_click_on_a_paused_display_selects_a_row() {
     // A changing recommendation would add a warning to the confirmation, and move its buttons.
     let mut pty = Pty::start(command(Role::Drifting, &journal), (120, 36));
     pty.expect_drawn();
-    pty.keys(" ");
+    pty.keys("Z");
     pty.expect("FROZEN");
     pty.click("web002");
     pty.repaint();

@@ -15,7 +15,7 @@ use crate::control::scaling::Change;
 use crate::control::worker::series::{RollingSeries, RollingWork};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
-use crate::util::advice::{self, ShellCommand};
+use crate::util::advice::ShellCommand;
 
 #[derive(Debug, Clone, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
@@ -42,17 +42,14 @@ impl RebootArgs {
         if self.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful }
     }
 
-    /// Returns the command that does the same to these droplets.
-    fn command_for(&self, droplets: Vec<String>) -> ShellCommand {
-        let mut arguments = vec!["reboot".to_owned()];
-        arguments.extend(droplets);
-        if self.power_cycle {
-            arguments.push("--power-cycle".to_owned());
+    /// Adds the consent that was given to the command that goes on.
+    fn with_consent(&self, mut command: ShellCommand) -> ShellCommand {
+        if self.interrupt_jobs
+            && let ShellCommand::Dropscale { arguments, .. } = &mut command
+        {
+            arguments.push_str(" --interrupt-jobs");
         }
-        if self.interrupt_jobs {
-            arguments.push("--interrupt-jobs".to_owned());
-        }
-        advice::command(arguments)
+        command
     }
 
     fn confirm_interruption(

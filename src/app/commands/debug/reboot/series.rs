@@ -163,7 +163,7 @@ fn report(
     let mut messages = Vec::from_iter(failure.map(|failure| failure.message));
     messages.extend(series.summarise(errors));
     if !series.waiting.is_empty() {
-        let continuation = args.command_for(series.arguments_for_rest(observation));
+        let continuation = args.with_consent(series.command_for_rest(observation));
         let condition = series.condition_to_go_on();
         messages.push(Message::new("Not done").and(advise!("{condition}, run {}", continuation)));
     }

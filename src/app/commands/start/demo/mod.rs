@@ -12,11 +12,13 @@ use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
 use crate::app::commands::watch::interface;
+use crate::app::commands::watch::jobs::Connection;
 use crate::app::commands::without_cluster::simulate;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
-use crate::app::program::session::random_nonces;
+use crate::app::program::session::{Session, random_nonces};
+use crate::app::program::subject::Unconfigured;
 use crate::config::keymap::PageName;
 use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, Command, DemoCommand, Setup};
@@ -24,7 +26,7 @@ use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
 use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
-use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
+use crate::simulator::{self, Flaw, Scenario, SharedWorld, SimulatedShell, World, http};
 use crate::tui::{DemoVersions, Options};
 use prologue::{DemoHooks, DemoRecording, NIGHT, PendingPast, SHOP, cannot_simulate};
 
@@ -69,7 +71,8 @@ pub fn run(
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
     runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
     let demo_versions = world.with(|world| versions(world, &scenario));
-    let client = connect(&scenario, port)?;
+    let client = Arc::new(connect(&scenario, port)?);
+    let connection = connect_jobs(&scenario, &cluster, &client, port, global)?;
 
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let timing = cluster.spec.timing.clone();
@@ -80,6 +83,7 @@ pub fn run(
         dry_run: global.dry_run,
         is_demo: true,
         host: HOST.into(),
+        shell: Arc::new(SimulatedShell),
         range,
         ..Setup::new(clusters, random_nonces())
     };
@@ -99,6 +103,8 @@ pub fn run(
         options = interface::with_config(&config, options);
     }
 
+    let shell = Arc::clone(&setup.shell);
+    let options = interface::with_jobs(options, &runtime, connection, shell, global, environment);
     let (options_sender, options) = watch::channel(options);
 
     // The recording's folder is created last: until the interface opens, a signal leaves it behind.
@@ -126,7 +132,7 @@ pub fn run(
         Arc::make_mut(&mut cluster.policy).records = recorder.is_some();
     }
 
-    let mut sources = interface::start(&runtime, Arc::new(client), hooks, setup, None);
+    let mut sources = interface::start(&runtime, client, hooks, setup, None);
     let (sender, commands) = mpsc::channel(sources.handle.commands.max_capacity());
     let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
     runtime.spawn(handle_commands(world, commands, control_loop));
@@ -144,6 +150,29 @@ fn connect(scenario: &Scenario, port: u16) -> Result<Client, Failure> {
     let is_unlimited = scenario.limits.minute == 0;
     options.minute_limit = if is_unlimited { u32::MAX } else { scenario.limits.minute };
     Ok(Client::new(options)?)
+}
+
+/// Returns what the commands of the interface's pane work on.
+fn connect_jobs(
+    scenario: &Scenario,
+    cluster: &ClusterSetup,
+    client: &Arc<Client>,
+    port: u16,
+    global: &Global,
+) -> Result<Connection, Failure> {
+    let mut config = config::parse_str(CONFIG, "demo.toml")?;
+    config.api_url = address(port)?;
+    for configured in &mut config.clusters {
+        configured.spec = Arc::clone(&cluster.spec);
+        configured.policy = Arc::clone(&cluster.policy);
+    }
+
+    let session = Session::of_demo(config, Arc::clone(client), global);
+    if scenario.watched {
+        let account = Unconfigured { hides_clusters: false, ..Unconfigured::beside(&session) };
+        return Ok(Connection::Account(Box::new(account)));
+    }
+    Ok(Connection::Clusters(Box::new(session)))
 }
 
 /// Returns the world, and what has to happen in it before the demo starts.

@@ -13,7 +13,7 @@ use crate::app::program::session::random_nonces;
 use crate::control::worker::{self, Handle, Setup};
 use crate::io::hook::Processes;
 use crate::model::cluster::elapsed;
-use crate::simulator::{Scenario, SimulatedCloud};
+use crate::simulator::{Scenario, SimulatedCloud, SimulatedShell};
 use crate::tui::Options;
 
 pub struct VirtualDemo {
@@ -44,6 +44,7 @@ impl VirtualDemo {
         let setup = Setup {
             is_demo: true,
             host: HOST.into(),
+            shell: Arc::new(SimulatedShell),
             range: FAST_RANGE,
             ..Setup::new(vec![cluster], random_nonces())
         };

@@ -77,6 +77,12 @@ pub struct DoctorArgs {
     notify: bool,
 }
 
+impl DoctorArgs {
+    pub(crate) fn logs_in(&self) -> bool {
+        self.ssh || self.sudo
+    }
+}
+
 /// Returns the metrics that matter besides those of the policy, because they can be a problem.
 pub(crate) fn metrics() -> Vec<Metric> {
     [&Metric::WATCHED[..], &[Metric::Cpu]].concat()
@@ -107,7 +113,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     if args.notify {
         found.extend(send_notifications(observation, session, console).await);
     }
-    if args.ssh || args.sudo {
+    if args.logs_in() {
         let login = SurveyLogin {
             ssh: &session.config.ssh,
             may_use_sudo: args.sudo,

@@ -8,6 +8,7 @@ mod put_back;
 pub(super) mod queue;
 mod replacement;
 mod schedule;
+mod series;
 mod snapshot;
 mod waiting;
 
@@ -22,6 +23,7 @@ use futures::future::OptionFuture;
 use operations::{OperationControls, mark_crashed};
 use queue::{Lane, Queue};
 use replacement::RunningReplacement;
+use series::RunningSeries;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -67,6 +69,7 @@ pub(super) struct Inbox {
     head_start_until: Option<Instant>,
     pending_additions: Vec<PendingAddition>,
     replacement: Option<RunningReplacement>,
+    series: Option<RunningSeries>,
     /// Whether a person has started or rolled back a release in this process. Such a release
     /// continues even if autoscaling is off.
     has_requested_release: bool,
@@ -89,6 +92,7 @@ impl Inbox {
             head_start_until: None,
             pending_additions: Vec::new(),
             replacement: None,
+            series: None,
             has_requested_release: false,
         }
     }
@@ -228,6 +232,7 @@ impl<'a> ClusterTask<'a> {
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
             let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
+            let series_news = self.inbox.series.as_mut().map(|it| it.news.recv());
             let unlocked = &self.controls.steering.unlocked;
             let detail_due = self.details.due();
             tokio::select! {
@@ -248,6 +253,7 @@ impl<'a> ClusterTask<'a> {
                 Some(news) = OptionFuture::from(replacement_news) => {
                     self.handle_replacement_news(news);
                 }
+                Some(news) = OptionFuture::from(series_news) => self.handle_series_news(news),
                 Some(result) = self.beside.join_next() => self.handle_end_beside(result),
                 Some(job) = self.jobs.join_next() => match job {
                     Ok(job) => self.handle_job(job),
@@ -276,6 +282,8 @@ impl<'a> ClusterTask<'a> {
             Command::Withdraw { .. } => self.withdraw(Lane::Change),
             Command::WithdrawTakeOut { droplet, .. } => self.withdraw_take_out(droplet),
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
+            Command::Series { confirmed, .. } => self.start_series(&confirmed),
+            Command::StopSeries { .. } => self.halt_series(),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;

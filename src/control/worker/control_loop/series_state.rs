@@ -1,0 +1,149 @@
+//! A series that a person has confirmed here, as a screen shows it, and the plan for a new one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::expected::ExpectedCluster;
+use super::state::ClusterState;
+use crate::control::scaling::{OperationState, PlanOptions, ServerErrors};
+use crate::control::worker::Evaluation;
+use crate::control::worker::series::{
+    DropletResult, Offer, PlanInput, RollingSeries, SeriesPlan, SeriesRefusal,
+};
+use crate::model::cluster::{
+    Advice, CurrentWork, DropletId, Observation, SeriesProgress, ToAdvice, advise, short_list,
+};
+use crate::util::amount::plural;
+
+/// The running series of this process, or its last one.
+#[derive(Debug, Clone)]
+pub struct SeriesState {
+    /// Counts the series of a cluster.
+    pub(crate) number: u64,
+    pub series: RollingSeries,
+    /// The number of steps at the start.
+    pub(crate) step_count: usize,
+    /// How long a step is expected to take, until the first one has ended.
+    pub(crate) usual_step: Duration,
+    /// When the first step could begin, which is after the extra clones.
+    pub(crate) started_at: Option<Timestamp>,
+    /// When the last step has ended.
+    pub(crate) advanced_at: Option<Timestamp>,
+    /// The running operation, or the last one.
+    pub(crate) step: Option<Arc<OperationState>>,
+    /// What the series waits for between two operations.
+    pub(crate) message: Option<Advice>,
+    /// Whether a person has asked it to stop after its present step.
+    pub(crate) is_halting: bool,
+    pub ended_at: Option<Timestamp>,
+    pub end: Option<SeriesEnd>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct SeriesEnd {
+    /// Why it has ended early, unless a person has stopped it.
+    pub problem: Option<Advice>,
+    pub(crate) errors: ServerErrors,
+    /// The driver's messages that still matter.
+    pub(crate) remarks: Vec<Advice>,
+    /// The droplets on which a login has failed, so that nothing was run.
+    pub(crate) unreachable: Vec<DropletResult>,
+}
+
+impl SeriesState {
+    pub(crate) fn running_step(&self) -> Option<&OperationState> {
+        self.step.as_deref().filter(|step| step.outcome.is_none() && self.end.is_none())
+    }
+
+    /// Returns true if the running operation works on this droplet, or the next one will.
+    pub(crate) fn is_at(&self, id: DropletId) -> bool {
+        self.started_at.is_some() && self.series.next_batch().any(|droplet| droplet.id == id)
+    }
+
+    /// Returns the number of the running or next step, and the time that is left.
+    pub(crate) fn progress(&self, now: Timestamp) -> Option<SeriesProgress> {
+        let started_at = self.started_at?;
+        let finished = self.step_count.saturating_sub(self.series.count_steps());
+        let period = started_at..self.advanced_at.unwrap_or(started_at);
+        let progress =
+            SeriesProgress::estimate(finished, self.step_count, period, self.usual_step, now);
+        (self.step_count > 1).then_some(progress)
+    }
+
+    /// Says in one sentence how the series has ended.
+    pub(crate) fn describe_end(&self) -> Option<Advice> {
+        let end = self.end.as_ref()?;
+        let RollingSeries { work, done, waiting, .. } = &self.series;
+        let verb = work.verb();
+        let count = format!("{} of {}", done.len(), plural(done.len() + waiting.len(), "droplet"));
+        Some(match &end.problem {
+            Some(problem) => advise!("The series has ended after {count}: {}", problem),
+            None if !waiting.is_empty() => advise!("You have stopped the series after {count}"),
+            None if done.is_empty() => "The series has skipped every droplet".into(),
+            None => {
+                let names = short_list(done, |droplet| droplet.name.clone());
+                format!("The series has {}", verb.perfect(&names)).into()
+            }
+        })
+    }
+}
+
+/// What a series would do, with the clones that it would add first.
+pub(crate) struct SeriesPreview {
+    pub offer: Option<Offer>,
+    pub plan: SeriesPlan,
+}
+
+impl ClusterState {
+    pub(crate) fn running_series(&self) -> Option<&SeriesState> {
+        self.series.as_deref().filter(|state| state.end.is_none())
+    }
+
+    /// Returns true for work of our own series in data from before its end.
+    pub(crate) fn is_of_ended_series(&self, work: &CurrentWork, observation: &Observation) -> bool {
+        let Some(state) = self.series.as_deref() else { return false };
+        let is_step = state.step.as_ref().is_some_and(|step| step.nonce == work.nonce);
+        let is_own = is_step || (work.series.is_some() && work.host.as_deref() == Some(&self.host));
+        is_own && state.ended_at.is_some_and(|end| observation.at <= end)
+    }
+
+    /// Plans a series on the cluster as it will be after the running work, or says why it cannot
+    /// start. Returns `None` until the cluster has been read.
+    pub(crate) fn plan_series(
+        &self,
+        series: &RollingSeries,
+    ) -> Option<Result<SeriesPreview, Advice>> {
+        let present = self.evaluation.as_ref()?;
+        let observation = Arc::new(ExpectedCluster::after_running_work(self)?.observation);
+        let evaluation = &Evaluation { observation, ..present.clone() };
+        let input = PlanInput {
+            evaluation,
+            spec: &self.spec,
+            configured: &self.policy,
+            options: PlanOptions { own: None, force: true },
+            follows_other_work: self.is_busy(),
+        };
+        Some(preview(series, input))
+    }
+}
+
+fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview, Advice> {
+    let observation = &input.evaluation.observation;
+    let mut offer = None;
+    if let Some(shortage) = series.shortage(input) {
+        let addition = shortage.plan_addition(input).map_err(|refusal| {
+            let why = refusal.explain(observation);
+            advise!("{}.\n\nNo clone can be added first: {}", shortage.reason, why)
+        })?;
+        offer = Some(addition);
+    }
+
+    let explain = |refusal: SeriesRefusal| refusal.explain(observation);
+    let plan = series.plan(offer.as_ref(), input).map_err(explain)?;
+    match &plan.overload {
+        Some(overload) => Err(overload.to_advice()),
+        None => Ok(SeriesPreview { offer, plan }),
+    }
+}

@@ -1,0 +1,356 @@
+//! What the confirmations of a series and of a command say.
+
+use std::num::NonZeroUsize;
+
+use super::text::{STILL_READING, warnings};
+use super::{Confirm, ConfirmedEffect, Dialog, Question};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::Change;
+use crate::control::worker::series::{Offer, RollingSeries, RollingWork, SeriesDroplet};
+use crate::control::worker::{Command, ConfirmedSeries, SeriesPreview, SeriesState};
+use crate::io::cloud::RebootMethod;
+use crate::io::ssh::RemoteCommand;
+use crate::model::cluster::{Advice, Droplet, DropletId, Observation, format_duration};
+use crate::model::policy::Refusal;
+use crate::tui::job::{Job, JobKind, STILL_RUNNING};
+use crate::tui::marks::DropletChoice;
+use crate::tui::view::{Context, Effect, Task};
+use crate::util::amount::plural;
+use crate::util::text::{capitalize, escape};
+
+/// With more droplets, a dialog leaves out those in the middle.
+const MAX_NAMES: usize = 24;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeriesRequest {
+    pub work: RollingWork,
+    pub droplets: DropletChoice,
+}
+
+/// A command for some droplets at once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunRequest {
+    pub command: RemoteCommand,
+    pub droplets: DropletChoice,
+}
+
+impl SeriesRequest {
+    fn of_one(droplet: &Droplet, method: RebootMethod) -> Self {
+        let droplets = DropletChoice::Named(vec![droplet.into()]);
+        Self { work: RollingWork::Reboot(method), droplets }
+    }
+
+    fn line_up(&self, observation: &Observation) -> RollingSeries {
+        let chosen = self.droplets.in_order(&self.work, observation);
+        let mut series = RollingSeries::line_up(self.work.clone(), &chosen, observation);
+        if self.droplets == DropletChoice::All {
+            series.name_others(&chosen, observation);
+        }
+        series
+    }
+}
+
+/// Asks whether to reboot one droplet. If the load cannot spare it, a clone is offered first.
+pub fn confirm_reboot(id: DropletId, context: &Context) -> Effect {
+    let method = RebootMethod::Graceful;
+    let mut question = Question::Operate(Change::Reboot(id, method));
+    if let Some(observation) = context.cluster.observation()
+        && let Some(member) = observation.member(id).filter(|member| member.serves())
+    {
+        let request = SeriesRequest::of_one(&member.droplet, method);
+        let preview = context.cluster.plan_series(&request.line_up(observation));
+        if matches!(preview, Some(Ok(SeriesPreview { offer: Some(_), .. }))) {
+            question = Question::Series(request);
+        }
+    }
+    Effect::overlay(Confirm::new(question))
+}
+
+/// Returns the series that takes the place of a reboot which the minimum refuses.
+pub(super) fn series_in_place_of(change: &Change, context: &Context) -> Option<SeriesRequest> {
+    let Change::Reboot(id, method) = *change else { return None };
+    let plan = context.cluster.at_start_of(change)?.plan(change);
+    if !matches!(plan, Err(Refusal::AtMinimum { .. } | Refusal::NoneToSpare { .. })) {
+        return None;
+    }
+    Some(SeriesRequest::of_one(context.current_droplet(id)?, method))
+}
+
+pub(super) fn explain_series(context: &Context, request: &SeriesRequest) -> Dialog {
+    let cluster = context.cluster;
+    if let Some(running) = cluster.running_series() {
+        return explain_running_series(running, context);
+    }
+    let title = match request.work {
+        RollingWork::Reboot(_) => capitalize(request.work.verb().imperative("").trim_end()),
+        RollingWork::Command { .. } => "Run a command".to_owned(),
+    };
+    let refuse = |why: &str| Dialog::explaining(&title, context.sentence(why));
+    let Some(observation) = cluster.observation() else { return refuse(STILL_READING) };
+    if let Some(why) = refuse_choice(&request.droplets, observation, context) {
+        return refuse(&why);
+    }
+    if let Some(clone) = cluster.being_replaced.and_then(|id| observation.droplet(id)) {
+        return refuse(&format!("{} is being replaced. Try again after that.", clone.name));
+    }
+
+    let series = request.line_up(observation);
+    match cluster.plan_series(&series) {
+        Some(Ok(preview)) => describe_series(request, &series, preview, context),
+        Some(Err(why)) => refuse(&context.advise(&why)),
+        None => refuse(STILL_READING),
+    }
+}
+
+fn describe_series(
+    request: &SeriesRequest,
+    series: &RollingSeries,
+    SeriesPreview { offer, plan }: SeriesPreview,
+    context: &Context,
+) -> Dialog {
+    let droplets = Vec::from(series.waiting.clone());
+    let mut paragraphs = Vec::from_iter(offer.as_ref().map(|it| describe_offer(it, context)));
+    paragraphs.push(describe_order(series, &droplets, context));
+    let beside = if series.work.command().is_some() { ", plus the command" } else { "" };
+    let after = if offer.is_some() { "After the addition, this" } else { "This" };
+    let time = format_duration(plan.duration);
+    paragraphs.push(format!("{after} takes about {time}{beside}. Quitting stops the series."));
+    paragraphs.extend(describe_way_around(request, offer.as_ref(), context));
+
+    let mut cautions = offer.as_ref().map_or_default(|offer| offer.addition.warnings.texts());
+    let mut requests = offer.as_ref().map_or_default(|offer| offer.addition.requests.clone());
+    let mut next = None;
+    if let Some(mut reboots) = plan.reboots {
+        if context.review().is_some_and(|review| review.has_sticky_sessions) {
+            reboots.warn_of_sticky_sessions();
+        }
+        let leaving: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
+        cautions.extend(context.cluster.warnings_in_turn(&reboots.warnings, &leaving));
+        let interrupts_jobs = reboots.change.question_about_jobs(&context.cluster.spec).is_some();
+        next = interrupts_jobs.then(|| Question::SeriesJobs(request.clone()));
+        requests.extend(reboots.requests);
+    } else {
+        cautions.extend(series.skipped.iter().map(|skipped| Advice::from(skipped.describe())));
+    }
+    cautions.extend(plan.load_warning);
+
+    let object = name_droplets(&request.droplets, &droplets);
+    let (title, button) = match (&series.work, &offer) {
+        (RollingWork::Command { .. }, None) => (format!("Run in turn on {object}?"), "run"),
+        (RollingWork::Command { .. }, _) => (format!("Run in turn on {object}?"), "add and run"),
+        (work, offer) => {
+            let title = format!("{}?", capitalize(&work.verb().imperative(&object)));
+            (title, if offer.is_some() { "add and reboot" } else { "reboot" })
+        }
+    };
+    let extra_clones = offer.map_or(0, |offer| offer.addition.droplet_count());
+    let confirmed = ConfirmedSeries { work: series.work.clone(), droplets, extra_clones };
+    let start = Command::Series { cluster: context.settings.cluster, confirmed };
+    Dialog {
+        title,
+        command: series.work.command().map(|command| command.line.clone()),
+        text: paragraphs.join("\n\n"),
+        warnings: warnings(context, cautions),
+        requests,
+        button: Some(button),
+        needs_reading: true,
+        effect: ConfirmedEffect { tasks: vec![Task::Send(start)], next, droplets: None },
+        ..Dialog::default()
+    }
+}
+
+fn describe_offer(offer: &Offer, context: &Context) -> String {
+    let reason = context.sentence(&context.advise(&offer.reason));
+    let addition = context.advise(&offer.addition.text.effect());
+    format!("{reason}. So first:\n{addition}\n{}", offer.describe_afterwards())
+}
+
+fn describe_order(series: &RollingSeries, droplets: &[SeriesDroplet], context: &Context) -> String {
+    let spec = &context.cluster.spec;
+    let place = if spec.has_load_balancer() { " outside the load balancer" } else { "" };
+    if let [only] = droplets {
+        let work = if series.work.command().is_some() { "runs it" } else { "restarts" };
+        return format!("{} {work}{place}.", only.name);
+    }
+
+    let count = match series.work.batch_size() {
+        1 => "One".to_owned(),
+        count => count.to_string(),
+    };
+    let is_checked = spec.has_load_balancer() || spec.has_own_checks();
+    let promise = if is_checked { ", each healthy before the next" } else { "" };
+    format!("{count} at a time{place}{promise}:\n{}", list_names(droplets))
+}
+
+/// Says how to reboot one droplet without waiting for a clone, if only the load asks for that.
+fn describe_way_around(
+    request: &SeriesRequest,
+    offer: Option<&Offer>,
+    context: &Context,
+) -> Option<String> {
+    offer?;
+    let (RollingWork::Reboot(RebootMethod::Graceful), DropletChoice::Named(droplets)) =
+        (&request.work, &request.droplets)
+    else {
+        return None;
+    };
+    let [droplet] = &droplets[..] else { return None };
+    let change = Change::Reboot(droplet.id, RebootMethod::Graceful);
+    context.cluster.at_start_of(&change)?.plan(&change).ok()?;
+    let key = context.first_key(KeyContext::Page, KeyAction::Palette);
+    Some(format!("To reboot it at once instead, type `{key}reboot {}`.", droplet.name))
+}
+
+pub(super) fn interrupt_series_jobs(context: &Context, request: &SeriesRequest) -> Dialog {
+    let dialog = explain_series(context, request);
+    if dialog.button.is_none() {
+        return dialog;
+    }
+    Dialog {
+        title: "Interrupt running jobs?".to_owned(),
+        button: Some("interrupt jobs"),
+        effect: ConfirmedEffect { next: None, ..dialog.effect },
+        ..dialog
+    }
+}
+
+pub(super) fn explain_stop(context: &Context) -> Dialog {
+    match context.cluster.running_series() {
+        Some(running) => explain_running_series(running, context),
+        None => Dialog::explaining("Series", "The series has ended.".to_owned()),
+    }
+}
+
+fn explain_running_series(running: &SeriesState, context: &Context) -> Dialog {
+    let series = &running.series;
+    let mut lines = Vec::new();
+    if !series.done.is_empty() {
+        lines.push(format!("Done: {}", list_names(&series.done)));
+    }
+    if !series.waiting.is_empty() {
+        lines.push(format!("Left: {}", list_names(&Vec::from(series.waiting.clone()))));
+    }
+
+    let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
+    let advice = if running.is_halting {
+        "It stops after its present step.".to_owned()
+    } else {
+        format!("Press `{key}` to stop it after its present step.")
+    };
+    Dialog {
+        command: series.work.command().map(|command| command.line.clone()),
+        stops_series: true,
+        ..Dialog::explaining(
+            "A series is running",
+            format!("{}\n\n{advice} The droplets that are left are then marked.", lines.join("\n")),
+        )
+    }
+}
+
+pub(super) fn explain_run(context: &Context, request: &RunRequest) -> Dialog {
+    let refuse = |why: &str| Dialog::explaining("Run a command", context.sentence(why));
+    let Some(observation) = context.cluster.observation() else { return refuse(STILL_READING) };
+    if context.runs_command() {
+        return refuse(STILL_RUNNING);
+    }
+    if let Some(why) = refuse_choice(&request.droplets, observation, context) {
+        return refuse(&why);
+    }
+
+    let command = request.command.clone();
+    let work = RollingWork::Command { command: command.clone(), batch_size: NonZeroUsize::MIN };
+    let series = SeriesRequest { work, droplets: request.droplets.clone() }.line_up(observation);
+    let mut chosen = Vec::from(series.waiting);
+    // A series ends with the base droplet, but the table starts with it.
+    chosen.reverse();
+    let droplets = chosen.iter().filter_map(|it| observation.droplet(it.id)).cloned().collect();
+
+    let is_for_all = request.droplets == DropletChoice::All;
+    let time = format_duration(command.limit);
+    let text = match &chosen[..] {
+        [only] => format!("{} runs it while it serves, for at most {time}.", only.name),
+        _ => format!(
+            "These droplets run it at the same time while they serve, for at most {time}:\n{}",
+            list_names(&chosen)
+        ),
+    };
+    let skipped = series.skipped.iter().map(|skipped| Advice::from(skipped.describe()));
+    let title = format!("run {}", escape(&command.line));
+    Dialog {
+        title: format!("Run on {}?", name_droplets(&request.droplets, &chosen)),
+        command: Some(command.line.clone()),
+        text,
+        warnings: warnings(context, skipped.collect()),
+        button: Some("run"),
+        needs_reading: true,
+        effect: ConfirmedEffect {
+            tasks: vec![Task::StartJob(Job::new(title, JobKind::Run { droplets, command }))],
+            next: is_for_all.then(|| Question::RunOnAll(request.clone())),
+            droplets: None,
+        },
+        ..Dialog::default()
+    }
+}
+
+pub(super) fn run_on_all(context: &Context, request: &RunRequest) -> Dialog {
+    let dialog = explain_run(context, request);
+    if dialog.button.is_none() {
+        return dialog;
+    }
+    let palette = context.first_key(KeyContext::Page, KeyAction::Palette);
+    Dialog {
+        title: "Run on every droplet at once?".to_owned(),
+        text: format!(
+            "A mistake in this command hits the whole cluster. To be safer, mark some droplets \
+             first, or use `{palette}run --rolling`."
+        ),
+        button: Some("run on all"),
+        effect: ConfirmedEffect { next: None, ..dialog.effect },
+        ..dialog
+    }
+}
+
+/// Refuses a choice of which no droplet is left.
+fn refuse_choice(
+    choice: &DropletChoice,
+    observation: &Observation,
+    context: &Context,
+) -> Option<String> {
+    let are_gone = |droplets: &[SeriesDroplet]| {
+        droplets.iter().all(|droplet| observation.member(droplet.id).is_none())
+    };
+    match choice {
+        DropletChoice::Marked(droplets) if are_gone(droplets) => {
+            let key = context.first_key(KeyContext::Page, KeyAction::Back);
+            Some(format!(
+                "The marked droplets are gone: {}. On the overview, `{key}` clears the marks.",
+                list_names(droplets)
+            ))
+        }
+        DropletChoice::Named(droplets) if are_gone(droplets) => {
+            Some(format!("These droplets are gone: {}.", list_names(droplets)))
+        }
+        _ => None,
+    }
+}
+
+fn name_droplets(choice: &DropletChoice, droplets: &[SeriesDroplet]) -> String {
+    match (choice, droplets) {
+        (_, [only]) => only.name.clone(),
+        (DropletChoice::All, _) => format!("all {}", droplets.len()),
+        (DropletChoice::Marked(_), _) => plural(droplets.len(), "marked droplet"),
+        (DropletChoice::Named(_), _) => plural(droplets.len(), "droplet"),
+    }
+}
+
+fn list_names(droplets: &[SeriesDroplet]) -> String {
+    let join = |droplets: &[SeriesDroplet]| {
+        droplets.iter().map(|droplet| droplet.name.as_str()).collect::<Vec<_>>().join(", ")
+    };
+    if droplets.len() <= MAX_NAMES {
+        return join(droplets);
+    }
+    let (first, rest) = droplets.split_at(MAX_NAMES - 2);
+    let (middle, last) = rest.split_at(rest.len() - 1);
+    format!("{}, {} more, and {}", join(first), middle.len(), join(last))
+}

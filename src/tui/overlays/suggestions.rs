@@ -1,0 +1,81 @@
+//! The entries of the palette that only fill its text field: the commands that have no key, the lines
+//! that were run before, and the names of droplets and snapshots.
+
+use super::ListEntry;
+use crate::tui::view::Context;
+
+/// The commands that no key stands for: what they do, and the start of their line.
+const COMMANDS: [(&str, &str); 10] = [
+    ("Run a command on the marked droplets", "run "),
+    ("Run a command on one droplet after another, to update them", "run --rolling "),
+    ("Reboot all droplets in turn", "reboot --all"),
+    ("Check the cluster and its setup", "doctor"),
+    ("Compare CPU targets on past traffic, with their costs", "backtest"),
+    ("Try another target", "target "),
+    ("Edit the configuration", "config"),
+    ("Show this month's bill", "cost"),
+    ("Show the settings in use", "info"),
+    ("List the addresses of the droplets", "hosts"),
+];
+
+/// The commands whose arguments are droplets, and those whose arguments are snapshots.
+const TAKE_DROPLETS: [&str; 9] =
+    ["down", "detach", "attach", "power-on", "reboot", "replace", "ssh", "logs", "hosts"];
+const TAKE_SNAPSHOTS: [&str; 2] = ["deploy", "rollback"];
+
+/// The most lines and names that are listed.
+const MAX_LINES: usize = 5;
+const MAX_NAMES: usize = 100;
+
+pub fn describe_command(name: &str) -> Option<&'static str> {
+    COMMANDS.into_iter().find(|(_, line)| *line == name).map(|(label, _)| label)
+}
+
+pub fn listed_commands(context: &Context) -> Vec<ListEntry> {
+    let is_watched = context.cluster.group.is_some();
+    let works_here = |line: &str| !is_watched || matches!(line, "backtest" | "cost" | "hosts");
+    let commands = COMMANDS.into_iter().filter(|(_, line)| works_here(line));
+    let mut entries: Vec<ListEntry> =
+        commands.map(|(label, line)| ListEntry::filling(label, line.trim_end(), line)).collect();
+    if context.last_output.is_some() {
+        entries.push(ListEntry::filling("Show the last output again", "output", "output"));
+    }
+    entries
+}
+
+/// Returns the earlier lines that start with this text, the newest first, and then its completions.
+pub fn suggest(text: &str, context: &Context) -> Vec<ListEntry> {
+    let text = text.trim_start();
+    let earlier = context.palette_lines.iter().rev();
+    let earlier = earlier.filter(|line| line.starts_with(text) && *line != text).take(MAX_LINES);
+    let mut entries: Vec<ListEntry> =
+        earlier.map(|line| ListEntry::filling(line, "earlier", line)).collect();
+    entries.extend(complete(text, context).unwrap_or_default());
+    entries
+}
+
+fn complete(text: &str, context: &Context) -> Option<Vec<ListEntry>> {
+    let observation = context.cluster.observation()?;
+    let (start, partial) = text.split_at(text.rfind([' ', ','])? + 1);
+    let command = text.split(' ').next()?;
+    // In `run`, any other word belongs to the command for the droplets.
+    let mut words = start.split(' ').rev().skip(1);
+    let follows_on = words.next() == Some("--on");
+
+    let (kind, mut names): (&str, Vec<&str>) = if follows_on || TAKE_DROPLETS.contains(&command) {
+        ("droplet", observation.members.iter().map(|it| it.droplet.name.as_str()).collect())
+    } else if TAKE_SNAPSHOTS.contains(&command) {
+        ("snapshot", observation.snapshots.iter().map(|image| image.name.as_str()).collect())
+    } else {
+        return None;
+    };
+
+    let is_named = |name: &str| start.split([' ', ',']).any(|word| word == name);
+    names.retain(|name| name.starts_with(partial) && *name != partial && !is_named(name));
+    names.dedup();
+    let entry = |name: &str| {
+        let line = format!("{start}{}", shell_words::quote(name));
+        ListEntry::filling(&line, kind, &line)
+    };
+    Some(names.into_iter().take(MAX_NAMES).map(entry).collect())
+}

@@ -1,0 +1,358 @@
+//! Marks, series and commands, from the keys to the simulated droplets.
+
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use dropscale::cluster::Droplet;
+use dropscale::io::ssh::{RemoteCommand, RemoteResult, RemoteShell};
+use dropscale::tui::job::JobKind;
+use dropscale::worker::{ConfirmedSeries, Handle};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::sleep;
+
+use super::session::{Session, cluster};
+use super::*;
+use crate::assumptions::site::{MINUTE, Site};
+
+const GLANCE: Duration = Duration::from_secs(5);
+
+/// Notes each command with its droplet. `update` fails on one of them.
+#[derive(Default)]
+struct Shell {
+    runs: Mutex<Vec<String>>,
+    failing: Mutex<Option<&'static str>>,
+}
+
+impl RemoteShell for Shell {
+    fn run<'a>(
+        &'a self,
+        droplet: &'a Droplet,
+        command: &'a RemoteCommand,
+        _stop: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, RemoteResult> {
+        let is_login = command.line == "true";
+        if !is_login {
+            self.runs.lock().unwrap().push(format!("{}: {}", droplet.name, command.line));
+        }
+        let fails = !is_login && *self.failing.lock().unwrap() == Some(&droplet.name);
+        let output = if fails { "disk full \x1b[2J" } else { "updated" };
+        sleep(GLANCE).map(move |()| RemoteResult::ended(i32::from(fails), output)).boxed()
+    }
+}
+
+/// The interface with its control loop, on five idle droplets.
+struct Desk {
+    site: Site,
+    shell: Arc<Shell>,
+    control_loop: Handle,
+    screen: Screen,
+    now: Instant,
+}
+
+impl Desk {
+    async fn open(settings: &str) -> Self {
+        let site = Site::new(
+            "history = '0s'\nworkload.base = 30.0\ncluster.clones = 4",
+            &format!("{settings}\nscale_up.cpu = 95\nscale_down.cpu = 1"),
+        );
+        sleep(MINUTE * 20).await;
+        let shell = Arc::new(Shell::default());
+        let control_loop = site.start_interface(shell.clone());
+        sleep(MINUTE).await;
+
+        let options = Options { clock: site.world.clock().clone(), ..fixtures::options() };
+        let state = AppState::clone(&control_loop.state.borrow());
+        let screen = Screen::of_published(state, options, (120, 36));
+        let mut desk = Self { site, shell, control_loop, screen, now: Instant::now() };
+        desk.let_pass(GLANCE).await;
+        desk
+    }
+
+    async fn let_pass(&mut self, time: Duration) {
+        sleep(time).await;
+        self.now += time;
+        self.screen.app.stop_time_at(self.now);
+        self.screen.app.show_state(Arc::clone(&self.control_loop.state.borrow()));
+        self.screen.draw();
+    }
+
+    /// Types keys, in which a line break is Enter, and takes a moment to read the screen.
+    async fn keys(&mut self, keys: &str) {
+        for key in keys.chars() {
+            let code = if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) };
+            for task in self.screen.press(code) {
+                if let Task::Send(command) = task {
+                    self.control_loop.commands.send(command).await.unwrap();
+                }
+            }
+        }
+        self.let_pass(GLANCE).await;
+    }
+
+    async fn wait_for(&mut self, text: &str) {
+        for _ in 0..600 {
+            if self.screen.text().contains(text) {
+                return;
+            }
+            self.let_pass(GLANCE).await;
+        }
+        self.screen.expect(text);
+    }
+
+    fn rebooted(&self) -> Vec<String> {
+        self.site.world.with(|world| {
+            let reboots = world.all_actions().filter(|action| action.kind == "reboot");
+            reboots.map(|action| world.droplet(action.droplet).unwrap().name.clone()).collect()
+        })
+    }
+
+    fn count_behind_balancer(&self) -> usize {
+        self.site.world.with(|world| world.balancers().last().unwrap().members.len())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn marked_droplets_are_rebooted_in_turn_and_a_stop_leaves_the_rest_marked() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys(" j jj b").await;
+    desk.screen.expect("Reboot 3 marked droplets?");
+    desk.screen.expect("web001, web003, web-base");
+    desk.screen.expect("Quitting stops the series");
+    desk.keys("y").await;
+
+    desk.wait_for("Rebooting web003").await;
+    for text in ["✓ web001", "▸ web003", "• web-base", "2 of 3, about"] {
+        desk.screen.expect(text);
+    }
+    desk.keys("b").await;
+    desk.screen.expect("Left: web003, web-base");
+    desk.keys("w").await;
+    desk.screen.expect("stops after this step");
+
+    desk.wait_for("b goes on").await;
+    assert_eq!(desk.rebooted(), ["web001", "web003"]);
+    desk.screen.expect("1 marked, 5 serving");
+    desk.keys("b").await;
+    desk.keys("y").await;
+    desk.wait_for("The series has rebooted web-base").await;
+    assert_eq!(desk.rebooted(), ["web001", "web003", "web-base"]);
+    desk.screen.expect_absent("marked");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_droplet_can_be_taken_out_while_a_series_runs() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys(":reboot web001 web002\n").await;
+    desk.keys("y").await;
+    desk.wait_for("Rebooting web001").await;
+    desk.keys(":detach web004\n").await;
+    desk.keys("y").await;
+    desk.wait_for("1 taken out").await;
+    assert_eq!(desk.rebooted().len(), 1, "the take-out has not waited for the series");
+
+    desk.wait_for("The series has rebooted web001, web002").await;
+    assert_eq!(desk.count_behind_balancer(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
+    let mut desk = Desk::open("min = 2").await;
+    *desk.shell.failing.lock().unwrap() = Some("web002");
+    desk.keys("j j j :run --rolling update `now`\n").await;
+    desk.screen.expect("Run in turn on 3 marked droplets?");
+    desk.screen.expect("  update `now`");
+    desk.keys("y").await;
+
+    desk.wait_for("The series has ended after 1 of 3 droplets").await;
+    desk.screen.expect(r"web002: exit code 1: disk full \x1b[2J");
+    desk.screen.expect("Not done, and now marked: web002, web001");
+    assert_eq!(desk.count_behind_balancer(), 5, "its droplet was put back");
+
+    *desk.shell.failing.lock().unwrap() = None;
+    desk.let_pass(MINUTE * 5).await;
+    // The first Enter takes the earlier line.
+    desk.keys(":\n\n").await;
+    desk.screen.expect("Run in turn on 2 marked droplets?");
+    desk.keys("y").await;
+    desk.wait_for("The series has run a command on web002, web001").await;
+    let runs = ["web003", "web002", "web002", "web001"].map(|name| format!("{name}: update `now`"));
+    assert_eq!(*desk.shell.runs.lock().unwrap(), runs);
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_the_minimum_a_single_reboot_adds_a_clone_first() {
+    let mut desk = Desk::open("min = 5").await;
+    desk.keys("jb").await;
+    desk.screen.expect("Fewer droplets than the minimum of 5 would serve");
+    desk.screen.expect("Add and reboot (y)");
+    desk.keys("y").await;
+    while !desk.screen.text().contains("The series has rebooted web001") {
+        assert!(desk.count_behind_balancer() >= 5, "{}", desk.screen.text());
+        assert!(
+            desk.control_loop.state.borrow().clusters[0].series.as_ref().unwrap().end.is_none()
+        );
+        desk.let_pass(GLANCE).await;
+    }
+    assert_eq!(desk.count_behind_balancer(), 6);
+}
+
+/// Lets the time pass that a dialog needs before it can be confirmed.
+fn read(screen: &mut Screen, seconds: u64) {
+    screen.app.stop_time_at(Instant::now() + Duration::from_secs(seconds * 1000));
+    screen.draw();
+}
+
+fn enter(screen: &mut Screen, line: &str) -> Vec<Task> {
+    screen.keys(line);
+    screen.press(KeyCode::Enter)
+}
+
+#[test]
+fn at_the_maximum_a_reboot_says_why_no_clone_can_be_added() {
+    let mut screen = Screen::new(Fixture::new(3).max(3));
+    screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = 3);
+    screen.keys("jb");
+    screen.expect("No clone can be added first");
+    screen.expect("maximum of 3");
+    read(&mut screen, 1);
+    assert_eq!(screen.keys("y"), []);
+}
+
+#[test]
+fn only_the_reboot_uses_the_marks() {
+    let mut screen = Screen::new(Fixture::new(5));
+    screen.keys("j j j ");
+    assert_eq!(screen.keys("Dy"), [run(Change::Detach(clone(3)))]);
+
+    screen.keys("b");
+    assert_eq!(screen.keys("y"), [], "the question has only just opened");
+    read(&mut screen, 1);
+    let tasks = screen.keys("y");
+    let [Task::Send(Command::Series { confirmed: ConfirmedSeries { droplets, .. }, .. })] =
+        &tasks[..]
+    else {
+        panic!("{tasks:?}\n{}", screen.text());
+    };
+    assert!(droplets.iter().map(|droplet| droplet.id).eq([1, 2, 3].map(clone)));
+
+    screen.press(KeyCode::Esc);
+    screen.expect_absent("3 marked");
+}
+
+#[test]
+fn a_mark_is_no_selection() {
+    let mut screen = Screen::new(Fixture::new(4));
+    screen.keys("T");
+    let batch = log_summary::failing_droplet(&screen.state);
+    screen.app.add_logs(batch);
+    screen.draw();
+    screen.keys("iG ");
+    assert_eq!(screen.keys("Dy"), [run(Change::Detach(clone(2)))]);
+}
+
+#[test]
+fn a_clone_with_the_name_of_a_marked_one_gets_no_command() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("G ");
+    screen.update_observation(|seen| seen.members[2].droplet.id = DropletId(999));
+    screen.expect_absent("• web002");
+    for line in [":run rm x", ":run --rolling rm x", ":reboot"] {
+        enter(&mut screen, line);
+        screen.expect("The marked droplets are gone: web002");
+        read(&mut screen, 1);
+        assert_eq!(screen.keys("y"), []);
+        screen.press(KeyCode::Esc);
+    }
+}
+
+#[test]
+fn a_command_for_all_droplets_asks_twice() {
+    let mut screen = Screen::new(Fixture::new(3));
+    enter(&mut screen, ":run df -h | tail -1");
+    screen.expect("Run on all 3?");
+    read(&mut screen, 1);
+    assert_eq!(screen.keys("yy"), []);
+    screen.expect("Run on every droplet at once?");
+
+    read(&mut screen, 2);
+    let tasks = screen.keys("y");
+    let [Task::StartJob(job)] = &tasks[..] else { panic!("{tasks:?}") };
+    let JobKind::Run { droplets, command } = &job.kind else { panic!("{job:?}") };
+    assert_eq!((droplets.len(), &*command.line), (3, "df -h | tail -1"));
+}
+
+#[test]
+fn nothing_runs_if_dropscale_only_reads() {
+    for line in [":run --on web001 id", ":run --rolling id", ":reboot --all"] {
+        let mut screen = Screen::new(Fixture::new(3).read_only());
+        enter(&mut screen, line);
+        screen.expect("--read-only");
+        read(&mut screen, 1);
+        assert_eq!(screen.keys("y"), [], "{line}");
+    }
+}
+
+#[test]
+fn space_only_marks_on_the_overview_and_a_configured_key_keeps_its_meaning() {
+    let with_keys = |keys: &str| {
+        let text = format!(
+            "[keys]\n{keys}\n[clusters.web]\ntag = 'a'\nbase_droplet = 'b'\nsnapshot = 'c'\n\
+             clone_prefix = 'web'\nload_balancer = 'lb'"
+        );
+        let keymap = dropscale::config::parse_str(&text, "test").unwrap().keymap;
+        Screen::with(Fixture::new(3).build(), Options { keymap, ..fixtures::options() }, (120, 36))
+    };
+    for (keys, typed, shown) in [
+        ("", " ", "1 marked"),
+        ("", "Z", "FROZEN"),
+        ("", "e ", "FROZEN"),
+        ("pause = 'space'", " ", "FROZEN"),
+        ("help = 'space'", " ", "finds every action"),
+        ("help = 'Z'", "Z", "finds every action"),
+    ] {
+        let mut screen = with_keys(keys);
+        screen.keys(typed);
+        screen.expect(shown);
+    }
+}
+
+#[test]
+fn quick_marks_are_no_text_but_the_spaces_of_a_sentence_mark_nothing() {
+    let mut session = Session::new(cluster(false), "");
+    session.type_keys("j j j b", 150);
+    session.screen.expect("Reboot 3 marked droplets?");
+
+    for text in ["tail -f log\r", "git log --all\r", "it is a key\r"] {
+        let mut session = Session::new(cluster(false), "");
+        session.type_keys(text, 150).type_keys("\x1bi", 2000);
+        session.screen.expect_absent("marked");
+    }
+}
+
+#[test]
+fn no_typed_or_pasted_text_starts_a_series_or_runs_a_command() {
+    let texts = [
+        "by\r",
+        " by\r",
+        "j by the way\r",
+        "b\ty\r",
+        "b\t\r",
+        ":reboot --all\ry\r",
+        ":run id\ry\ry\r",
+        ":run --rolling id\ryes\r",
+        ":run --on web001 id\r\t\r",
+        "echo :run id\ry\r",
+        ":config\rls -la\r",
+    ];
+    for (text, marks) in pairs(texts, ["j j ", "gG "]) {
+        for pause_ms in [0, 20, 60, 150, 300] {
+            let mut session = Session::new(cluster(false), marks).with_passing_time();
+            session.type_keys(text, pause_ms);
+            assert_eq!(session.changes(), [], "{text:?} after {marks:?} at {pause_ms} ms");
+        }
+    }
+
+    let mut session = Session::new(cluster(false), "j j ").with_passing_time();
+    assert_eq!(session.type_keys("by", 1200).changes().len(), 1, "a person can still confirm");
+}
