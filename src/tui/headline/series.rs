@@ -20,7 +20,7 @@ pub(super) fn describe(running: &SeriesState, viewpoint: Viewpoint<'_>) -> Row {
     let label = |text: String| Line::styled(text, theme.label);
 
     let step = running.running_step().map(|step| RunningOperation::of_own(step, context));
-    let step = step.filter(|step| !step.state.clones.is_empty());
+    let step = step.filter(|step| !step.state.names().is_empty());
     let mut row = if let Some(step) = &step {
         let [short, long] = step.describe().map(|words| title(words, theme.capacity));
         let mut row = Row::new(Part::new(Priority::Always, short).or_longer(Priority::High, long));
