@@ -166,8 +166,10 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
 
     desk.wait_for("The series has ended after 1 of 3 droplets").await;
     desk.screen.expect(r"web002: exit code 1: disk full \x1b[2J");
-    desk.screen.expect("Not done, and now marked: web002, web001");
-    assert_eq!(desk.count_behind_balancer(), 5, "its droplet was put back");
+    desk.screen.expect("Not done, and now marked: web001, web002");
+    desk.screen.expect("press A");
+    desk.screen.expect_absent("dropscale attach");
+    assert_eq!(desk.count_behind_balancer(), 4, "the droplet may be broken");
 
     *desk.shell.failing.lock().unwrap() = None;
     desk.let_pass(MINUTE * 5).await;
