@@ -54,7 +54,8 @@ async fn play_from(now: Timestamp, seed: u64, keys: &[(u64, &str)], length_s: u6
 
         let due = keys.iter().filter(|(at_s, _)| *at_s == second);
         for key in due.flat_map(|(_, keys)| keys.chars()) {
-            for task in screen.keys(&key.to_string()) {
+            let code = if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) };
+            for task in screen.press(code) {
                 if let Task::Send(command) = task {
                     worker.commands.send(command).await.unwrap();
                 }
@@ -189,7 +190,7 @@ async fn whatever_the_demo_advises_to_type_is_accepted() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_says_that_fewer_droplets_serve_meanwhile() {
-    let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t")];
+    let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t\n")];
     let dialog = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 111).await.pop().unwrap();
     assert!(dialog.contains("The bad version leaves before its successors serve"), "{dialog}");
 }
