@@ -4,18 +4,42 @@ use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo};
 
-/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d` or `7 days`.
+/// Parses a duration in any case: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms` or `7 days`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     if let Ok(seconds) = text.parse() {
         return Ok(Duration::from_secs(seconds));
     }
 
+    if let Some(flaw) = find_flaw(text) {
+        return Err(format!("{text:?} is not a duration: {flaw}"));
+    }
+
     // The minutes of `1h30` must have two digits, because `1h5` could be meant as 1.5 hours.
-    let ends_in_minutes = matches!(text.as_bytes(), [.., b'h', b'0'..=b'9', b'0'..=b'9']);
+    let lower_case = text.to_lowercase();
+    let ends_in_minutes = matches!(lower_case.as_bytes(), [.., b'h', b'0'..=b'9', b'0'..=b'9']);
     let last_unit = if ends_in_minutes { "m" } else { "" };
-    parse_span(&format!("{text}{last_unit}"))
+    parse_span(&format!("{lower_case}{last_unit}"))
         .ok_or_else(|| format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
+}
+
+/// Says why a text is refused although it starts like a duration.
+pub(super) fn find_flaw(text: &str) -> Option<&'static str> {
+    let (number, rest) = text.split_at(text.find(|it: char| !"0123456789.,".contains(it))?);
+    let unit = rest.trim_start().split(|it: char| !it.is_alphabetic()).next()?;
+    if number.is_empty() {
+        return None;
+    }
+
+    if unit == "M" {
+        return Some("M can mean months. Write m for minutes, or count in days");
+    }
+    let is_day_or_week =
+        ["d", "day", "days", "w", "week", "weeks"].contains(&&*unit.to_lowercase());
+    if is_day_or_week && number.contains(['.', ',']) {
+        return Some("days and weeks cannot have a fraction. Write 36h or 1d 12h for 1.5 days");
+    }
+    None
 }
 
 fn parse_span(text: &str) -> Option<Duration> {
@@ -49,6 +73,12 @@ mod tests {
             ("5 min", 300),
             ("1h30", 5400),
             ("1.5h", 5400),
+            ("2H", 7200),
+            ("90 Min", 5400),
+            ("1D", 86_400),
+            ("1H30", 5400),
+            ("1H 30M", 5400),
+            ("PT5M", 300),
         ] {
             assert_eq!(parse_duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         }
@@ -71,7 +101,24 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_refusal_names_its_cause() {
+        for (text, cause) in [
+            ("1.5d", "fraction"),
+            ("0,5 Weeks", "fraction"),
+            ("1M", "months"),
+            ("3 M 2d", "months"),
+        ] {
+            assert!(parse_duration(text).unwrap_err().contains(cause), "{text}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn the_case_of_a_unit_means_nothing(text in "[0-9]{1,3} ?(?i:s|sec|min|h|hours|d|days|w)") {
+            prop_assert_eq!(parse_duration(&text).ok(), parse_duration(&text.to_lowercase()).ok());
+        }
+
         #[test]
         fn formatted_durations_can_be_parsed(seconds in 0..10_000_000_u64) {
             let text = format_duration(Duration::from_secs(seconds));

@@ -7,7 +7,7 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
-use super::parse_duration;
+use super::duration::{find_flaw, parse_duration};
 use crate::model::cluster::format_duration;
 use crate::util::month;
 use crate::util::zone::split_zone;
@@ -72,6 +72,9 @@ impl When {
         }
 
         let mut words = TimeWords::parse(text).map_err(|why| {
+            if let Some(flaw) = find_flaw(text) {
+                return format!("{text:?} is not a time: {flaw}");
+            }
             let day = if purpose == TimeUse::Since { "yesterday" } else { "tomorrow" };
             format!(
                 "{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"2026-11-28 \
@@ -597,7 +600,7 @@ mod tests {
             ),
             (
                 "26-11-26 18:00",
-                "12:00 America/New_York|09:00-08:00|17:00 +0000|@1795712400|now+5h|for 5 hours|in \
+                "12:00 America/New_York|09:00-08:00|17:00 +0000|@1795712400|now+5h|5H|300 Min|for 5 hours|in \
                  5h",
             ),
             ("26-11-26 14:30", "1h30|1.5h|1 hour 30 minutes|90 minutes|+90m"),
@@ -664,12 +667,13 @@ mod tests {
         for text in texts.split('|') {
             assert!(resolve(text, TimeUse::Until).is_err(), "{text}");
         }
-        for text in ["1H30", "1m30", "1.5d", "2 Hours", "a day", "half an hour", "an hour ago"] {
+        for text in ["1m30", "1.5d", "a day", "half an hour", "an hour ago"] {
             for purpose in [TimeUse::Since, TimeUse::Until, TimeUse::Pause] {
                 assert!(resolve(text, purpose).is_err(), "{text}");
             }
         }
         assert!(resolve("tomorrow", TimeUse::Since).unwrap_err().contains("future"));
+        assert!(resolve("1.5d", TimeUse::Since).unwrap_err().contains("fraction"));
         assert!(resolve("6pm IST", TimeUse::Until).unwrap_err().contains("several zones"));
         assert!(resolve("01/12/2026", TimeUse::Until).unwrap_err().contains("year first"));
     }
