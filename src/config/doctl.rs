@@ -65,6 +65,30 @@ pub struct DoctlToken {
     pub path: PathBuf,
 }
 
+pub enum Lookup {
+    Found(DoctlToken),
+    Absent(Absence),
+}
+
+/// Why doctl has no token, when nobody has asked for a certain context.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Absence {
+    /// doctl has no configuration.
+    #[error("searched {searched}")]
+    File {
+        /// The paths at which it can be.
+        searched: String,
+    },
+    /// The current context has no token.
+    #[error("doctl's current context {context:?} has no token in {path}")]
+    Token {
+        /// The name of the context.
+        context: String,
+        /// The path of doctl's configuration.
+        path: PathBuf,
+    },
+}
+
 /// Returns the paths at which doctl may keep its configuration.
 fn candidates(environment: &Environment) -> Vec<PathBuf> {
     let mut folders = environment.config_folders();
@@ -84,7 +108,7 @@ fn candidates(environment: &Environment) -> Vec<PathBuf> {
 }
 
 /// Lists the paths that were searched for doctl's configuration, for an error message.
-pub fn searched(environment: &Environment) -> String {
+fn searched(environment: &Environment) -> String {
     candidates(environment)
         .iter()
         .map(|path| path.display().to_string())
@@ -98,12 +122,11 @@ fn find_file(environment: &Environment) -> Option<PathBuf> {
 
 /// Returns the token of a context, or of doctl's current one. It is an error if a requested context
 /// has no token.
-pub fn find(
-    environment: &Environment,
-    context: Option<&str>,
-) -> Result<Option<DoctlToken>, String> {
+pub fn find(environment: &Environment, context: Option<&str>) -> Result<Lookup, String> {
     let Some(path) = find_file(environment) else {
-        let Some(context) = context else { return Ok(None) };
+        let Some(context) = context else {
+            return Ok(Lookup::Absent(Absence::File { searched: searched(environment) }));
+        };
         return Err(format!(
             "cannot use the doctl context {context:?}: doctl has no configuration (searched {})",
             searched(environment)
@@ -115,14 +138,14 @@ pub fn find(
     let current = config.context.as_deref().unwrap_or(DEFAULT_CONTEXT);
     let name = requested.unwrap_or(current);
     if let Some(token) = config.token(name) {
-        return Ok(Some(DoctlToken {
+        return Ok(Lookup::Found(DoctlToken {
             secret: token.to_owned().into(),
             context: name.to_owned(),
             path,
         }));
     }
     if requested.is_none() {
-        return Ok(None);
+        return Ok(Lookup::Absent(Absence::Token { context: hide_tokens(name), path }));
     }
 
     let contexts = config.auth_contexts.as_object().into_iter().flat_map(serde_json::Map::keys);

@@ -42,6 +42,7 @@ mod when;
 
 pub(crate) use alert_event::AlertEvent;
 pub use cluster::ClusterConfig;
+pub use doctl::Absence as DoctlAbsence;
 pub(crate) use doctl::doctl_expiry;
 pub(crate) use duration::parse_duration;
 pub use environment::Environment;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::doctl;
+use super::doctl::{self, Absence, Lookup};
 use super::env_file::{parse_env_file, unquote};
 use super::environment::Environment;
 use super::file::read_text;
@@ -35,11 +35,11 @@ pub enum TokenError {
     #[error(
         "no API token found. Create one in the DigitalOcean control panel under API. Then pass \
          --token-file FILE, set DIGITALOCEAN_ACCESS_TOKEN, DIGITALOCEAN_TOKEN or API_TOKEN, or \
-         run `doctl auth init` (searched {searched})"
+         run `doctl auth init` ({doctl})"
     )]
     Missing {
-        /// The searched paths of doctl's configuration.
-        searched: String,
+        /// Where doctl's token was looked for.
+        doctl: Absence,
     },
     /// The file cannot be read.
     #[error("cannot read the token file {path}: {error}")]
@@ -70,7 +70,10 @@ pub(crate) fn team_warning(flags: &Flags, environment: &Environment) -> Option<S
         return None;
     }
 
-    let doctl_token = doctl::find(environment, None).ok().flatten();
+    let doctl_token = match doctl::find(environment, None) {
+        Ok(Lookup::Found(token)) => Some(token),
+        Ok(Lookup::Absent(_)) | Err(_) => None,
+    };
     for name in TOKEN_VARIABLES {
         if let Some(text) = environment.variable(name) {
             let ignored = describe_ignored_token(&extract(text), doctl_token, environment);
@@ -130,8 +133,9 @@ fn find(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
     }
 
     let found = doctl::find(environment, flags.context.as_deref()).map_err(TokenError::Doctl)?;
-    let Some(found) = found else {
-        return Err(TokenError::Missing { searched: doctl::searched(environment) });
+    let found = match found {
+        Lookup::Found(found) => found,
+        Lookup::Absent(doctl) => return Err(TokenError::Missing { doctl }),
     };
     let origin = format!("doctl context {:?} in {}", found.context, found.path.display());
     let token = check(found.secret.expose_secret(), origin, Some(&found.path))?;

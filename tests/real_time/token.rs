@@ -134,6 +134,23 @@ fn a_missing_token_is_reported_with_all_ways_to_provide_one() {
 }
 
 #[test]
+fn a_current_context_without_a_token_is_named() {
+    let home = tempfile::tempdir().unwrap();
+    let text = DOCTL.replace("context: default", "context: empty");
+    write(&home.path().join(".config/doctl/config.yaml"), &text);
+    let error = token(&Flags::default(), &Environment::new(home.path(), [])).unwrap_err();
+    assert!(error.to_string().contains("current context \"empty\" has no token"), "{error}");
+
+    let output = crate::launcher::dropscale(home.path())
+        .env("XDG_CONFIG_HOME", home.path().join(".config"))
+        .args(["status", "--output", "text"])
+        .output()
+        .unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(error.contains("current context \"empty\" has no token"), "{error}");
+}
+
+#[test]
 fn a_token_is_found_in_text_as_people_paste_it() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("token");

@@ -11,7 +11,7 @@ use super::exit::{Exit, Failure};
 use super::lookup::AccountListing;
 use super::session::{Session, connect};
 use crate::app::program::options::Global;
-use crate::config::{self, Config, Environment, Flags, TokenError};
+use crate::config::{self, Config, DoctlAbsence, Environment, Flags, TokenError};
 use crate::control::observe::{
     Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account,
 };
@@ -101,17 +101,19 @@ impl Unconfigured {
 /// Someone with neither a configuration nor a token is probably new, and needs the ways to start,
 /// unless this is the server of the service.
 fn explain_token_error(error: TokenError, config: &Config, environment: &Environment) -> Failure {
-    if !matches!(error, TokenError::Missing { .. }) {
-        return error.into();
-    }
+    let TokenError::Missing { doctl } = &error else { return error.into() };
     if config.file.is_none()
         && let Some(service) = environment.service_files()
     {
         return Failure::new(Exit::Usage, service.explain_missing_config());
     }
 
+    let cause = match doctl {
+        DoctlAbsence::File { .. } => String::new(),
+        DoctlAbsence::Token { .. } => format!(": {doctl}"),
+    };
     let text = format!(
-        "no configuration found, and no API token.\n\
+        "no configuration found, and no API token{cause}.\n\
          To try it without an account:  dropscale demo\n\
          To see your droplets:          set DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\n\
          To set up autoscaling:         dropscale init\n\
