@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::permissions::refuse_if_writable;
 use super::problem::{ConfigError, Origin, Place};
+use crate::util::input::decode;
 use crate::util::sandbox::explain_io;
 use crate::util::text::is_safe;
 
@@ -24,9 +25,12 @@ pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
         return Err(format!("it is larger than {} KiB", max_bytes / 1024));
     }
 
-    let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text. Save it as UTF-8")?;
-    // Some editors start a file with a byte-order mark.
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let text = std::io::read_to_string(decode(&*bytes)).map_err(|error| error.to_string())?;
+    // A command or a name that has lost a letter would do something else.
+    if text.contains(char::REPLACEMENT_CHARACTER) && str::from_utf8(&bytes).is_err() {
+        return Err("it is not UTF-8 text. Save it as UTF-8".to_owned());
+    }
+    Ok(text)
 }
 
 /// The text of a configuration file.

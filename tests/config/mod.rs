@@ -597,7 +597,7 @@ fn user_data_is_read_from_its_file() {
     assert_eq!(config.cluster().spec.clone.user_data.as_deref(), Some("#!/bin/sh\n"));
     fs::write(home.path().join("data"), vec![b'x'; 65 * 1024]).unwrap();
     assert!(error().contains("larger than 64 KiB"), "{}", error());
-    fs::write(home.path().join("data"), [0xff, 0xfe]).unwrap();
+    fs::write(home.path().join("data"), b"caf\xe9\n").unwrap();
     assert!(error().contains("not UTF-8"), "{}", error());
 }
 

@@ -51,6 +51,24 @@ fn the_setting_is_found_however_it_is_written() {
 }
 
 #[test]
+fn a_configuration_in_utf_16_is_read_and_can_be_changed() {
+    let (api, home) = (account("cluster = { clones = 0 }"), Home::new());
+    assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);
+    let cluster = read(&home.config());
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let text = format!("\u{feff}# Café\r\n{cluster}");
+        fs::write(home.config(), text.encode_utf16().flat_map(to_bytes).collect::<Vec<_>>())
+            .unwrap();
+        let (code, _, err) = home.run(&api, &["info", "--check"]);
+        assert_eq!(code, 0, "{err}");
+
+        let (code, _, err) = home.run(&api, &["init", "--ssh-user", "ops"]);
+        assert_eq!((code, saved_user(&home).as_str()), (0, "ops"), "{err}");
+        assert!(read(&home.config()).contains("# Café"));
+    }
+}
+
+#[test]
 fn a_second_cluster_says_that_the_first_gets_the_user_too() {
     let (api, home) = (account("cluster = { clones = 0 }\nothers = { droplets = 1 }"), Home::new());
     assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::{Config, NewCluster, Origin, parse_str, ssh_user_line, with_ssh_user};
+use crate::util::input::read_small_file;
 
 /// A configuration file with one more cluster.
 pub struct NewFile {
@@ -28,7 +29,7 @@ impl NewFile {
         existing: &Config,
     ) -> Result<Self, Failure> {
         let additions = ssh_user.map_or_default(ssh_user_line) + &cluster.table();
-        let old = match fs::read_to_string(path) {
+        let old = match read_small_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(failed(path, &additions, &error)),
             Ok(text) => Some(text),
@@ -56,7 +57,7 @@ impl NewFile {
 /// Changes only `ssh_user` in an existing file.
 pub fn save_ssh_user(path: &Path, user: &str) -> Result<(), Failure> {
     let explain = |error| failed(path, &ssh_user_line(user), &error);
-    let text = with_ssh_user(&fs::read_to_string(path).map_err(explain)?, user);
+    let text = with_ssh_user(&read_small_file(path).map_err(explain)?, user);
     replace(path, &text).map_err(explain)
 }
 
