@@ -217,6 +217,7 @@ impl<'a> Service<'a> {
         let cluster = &state.clusters[0];
         let alerts = self.alerts.entry(running.name().to_owned()).or_default();
         alerts.set_certificates(running.certificate_problems());
+        alerts.set_read_only(self.config.read_only && !self.session.dry_run);
 
         for mut notification in alerts.update(cluster, self.clusters.now()) {
             // The control loop logs the other problems, but knows nothing of certificates.
@@ -242,7 +243,8 @@ impl<'a> Service<'a> {
         let warning =
             if self.file.is_invalid { "Invalid configuration, see the log. " } else { "" };
         self.heartbeat.send(&format!("{warning}{}", self.clusters.summary()), is_healthy);
-        if is_healthy {
+        // A dry run beside the real service would hide that the real one has died.
+        if is_healthy && !self.session.dry_run {
             self.notifier.send_heartbeat();
         }
     }

@@ -500,6 +500,33 @@ fn a_heartbeat_says_that_the_service_works() {
 }
 
 #[test]
+fn a_dry_run_sends_no_heartbeat_but_feeds_the_watchdog() {
+    let (api, receiver) = (Api::new(1, 0.05), Server::always(200, ""));
+    let config =
+        format!("[[notify]]\nheartbeat = '{}'\n{}", receiver.address, cluster("web", "web"));
+    let mut service = Service::start(&api, &config, &["--dry-run"]);
+    service.wait_for_systemd("WATCHDOG=1");
+    // The reload is a round trip through the loop that would have sent the heartbeat.
+    service.signal(Signal::HUP);
+    service.wait_for("Reloaded");
+    service.stop();
+    assert_eq!(receiver.lines(), [""; 0]);
+}
+
+#[test]
+fn a_service_that_only_reads_says_at_its_start_that_nothing_scales() {
+    let (api, receiver) = (Api::new(1, 0.05), Server::always(200, ""));
+    let config = format!("[[notify]]\nwebhook = '{}'\n{}", receiver.address, cluster("web", "web"));
+    let service = Service::start(&api, &config, &["--read-only"]);
+    poll::until("notification", || !receiver.asked().is_empty());
+    service.stop();
+
+    let body: Value = serde_json::from_str(&receiver.asked()[0].body).unwrap();
+    assert_eq!(body["event"], "cannot_scale");
+    assert!(body["message"].as_str().unwrap().contains("scales nothing"), "{body}");
+}
+
+#[test]
 fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corrected() {
     let (api, receiver) = (Api::new(0, 0.05), Server::always(200, ""));
     let mut service = Service::start(
