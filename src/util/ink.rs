@@ -1,7 +1,9 @@
 //! The few colours of printed text. The commands write them, and the interface reads them again.
 
+use strum::VariantArray;
+
 /// A colour by its meaning. The text must say the same without it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub enum Ink {
     /// A heading.
     Strong,
@@ -20,9 +22,6 @@ pub enum Ink {
 pub const END_OF_INK: &str = "\x1b[0m";
 
 impl Ink {
-    pub const ALL: [Self; 6] =
-        [Self::Strong, Self::Faint, Self::Good, Self::Warning, Self::Bad, Self::Accent];
-
     pub fn code(self) -> &'static str {
         match self {
             Self::Strong => "\x1b[1m",

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 use serde_json::{Value, json};
+use strum::VariantArray;
 use tracing::Level;
 
 use super::capture::Capture;
@@ -106,7 +107,8 @@ impl Style {
         if !self.color {
             return escape_controls(text);
         }
-        let codes: Vec<&str> = Ink::ALL.into_iter().map(Ink::code).chain([END_OF_INK]).collect();
+        let codes: Vec<&str> =
+            Ink::VARIANTS.iter().copied().map(Ink::code).chain([END_OF_INK]).collect();
         escape_except(text, &codes)
     }
 

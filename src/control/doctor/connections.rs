@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::future;
+use strum::VariantArray;
 use tokio::time::timeout;
 
 use super::{Diagnosis, Topic};
@@ -107,7 +108,7 @@ pub(crate) async fn check_connections(
     let end = observation.at;
     let window = Window { start: end.checked_sub(WEEK).unwrap_or(end), end };
 
-    let checks = ConnectionKind::ALL.map(|kind| check(client, balancer, kind, window));
+    let checks = ConnectionKind::VARIANTS.iter().map(|&kind| check(client, balancer, kind, window));
     let notes = timeout(READ_TIMEOUT, future::join_all(checks)).await.unwrap_or_default();
     notes.into_iter().flatten().collect()
 }

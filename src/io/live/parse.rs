@@ -342,6 +342,8 @@ fn parse_disk(line: &str) -> Option<Disk> {
 
 #[cfg(test)]
 mod tests {
+    use strum::VariantArray;
+
     use super::*;
 
     const FIRST: &str = "uptime 10.00\ncpu 2 5000000000 0 0 0 50 0 0 0\nstalled-io 0\noom 3\nnet \
@@ -363,9 +365,10 @@ mod tests {
         let mut parser = ProbeParser::default();
         assert!(respond(&mut parser, 100, FIRST).is_none());
         let sample = respond(&mut parser, 102, SECOND).unwrap();
-        let texts = Gauge::ALL.map(|(gauge, _)| {
-            sample.get(gauge).map_or("-".to_owned(), |value| gauge.format(value))
-        });
+        let texts: Vec<String> = Gauge::VARIANTS
+            .iter()
+            .map(|&gauge| sample.get(gauge).map_or("-".to_owned(), |value| gauge.format(value)))
+            .collect();
         assert_eq!(texts.join(" "), "60% 10% 5% 1.50 - - 25% 75% 0 MB 1 4.0 Mbps 0.0 Mbps - 94%");
         assert_eq!(
             sample.programs().map(ProgramUsage::summary).collect::<Vec<_>>(),
@@ -432,9 +435,10 @@ mod tests {
                     .map(|word| *odd.get(rng.usize(..90)).unwrap_or(&word))
                     .collect();
                 let Some(sample) = respond(&mut parser, second, &words.join(" ")) else { continue };
-                let shares = Gauge::ALL.iter().filter(|(_, key)| key.ends_with("percent"));
+                let shares =
+                    Gauge::VARIANTS.iter().filter(|gauge| gauge.key().ends_with("percent"));
                 let mut shares = shares
-                    .filter_map(|(gauge, _)| sample.get(*gauge))
+                    .filter_map(|gauge| sample.get(*gauge))
                     .chain(sample.programs().map(|it| it.cpu_percent));
                 assert!(shares.all(|share| (0.0..=100.0).contains(&share)), "{words:?}");
                 assert!(

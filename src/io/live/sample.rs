@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
+use strum::VariantArray;
 
 use crate::model::cluster::{Metric, Unit};
 
@@ -11,7 +12,8 @@ use crate::model::cluster::{Metric, Unit};
 /// list that changes every second is hard to read.
 pub const SCAN_INTERVAL_S: i64 = 4;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A live metric. Recordings store the values in the order of the variants, so add new ones last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub enum Gauge {
     Cpu,
     Steal,
@@ -30,23 +32,25 @@ pub enum Gauge {
 }
 
 impl Gauge {
-    /// All gauges, each with its name in JSON documents.
-    pub(crate) const ALL: [(Self, &'static str); 14] = [
-        (Self::Cpu, "cpu_percent"),
-        (Self::Steal, "steal_percent"),
-        (Self::IoWait, "iowait_percent"),
-        (Self::Load, "load_per_vcpu"),
-        (Self::CpuPressure, "cpu_pressure_percent"),
-        (Self::MemoryPressure, "memory_pressure_percent"),
-        (Self::IoPressure, "io_pressure_percent"),
-        (Self::Memory, "memory_percent"),
-        (Self::FreeMemory, "free_memory_mb"),
-        (Self::OomKills, "oom_kills"),
-        (Self::Inbound, "inbound_mbps"),
-        (Self::Outbound, "outbound_mbps"),
-        (Self::Connections, "connections"),
-        (Self::Disk, "disk_percent"),
-    ];
+    /// Returns the name of the gauge in JSON documents.
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            Self::Cpu => "cpu_percent",
+            Self::Steal => "steal_percent",
+            Self::IoWait => "iowait_percent",
+            Self::Load => "load_per_vcpu",
+            Self::CpuPressure => "cpu_pressure_percent",
+            Self::MemoryPressure => "memory_pressure_percent",
+            Self::IoPressure => "io_pressure_percent",
+            Self::Memory => "memory_percent",
+            Self::FreeMemory => "free_memory_mb",
+            Self::OomKills => "oom_kills",
+            Self::Inbound => "inbound_mbps",
+            Self::Outbound => "outbound_mbps",
+            Self::Connections => "connections",
+            Self::Disk => "disk_percent",
+        }
+    }
 
     /// Returns the gauge that measures the same as a metric of the API.
     pub(crate) fn of(metric: Metric) -> Option<Self> {
@@ -118,7 +122,7 @@ pub struct LiveSample {
     pub scan: Option<Arc<Scan>>,
     pub disks: Arc<Vec<Disk>>,
     /// The value of each gauge, or NaN if it is unknown.
-    values: [f32; Gauge::ALL.len()],
+    values: [f32; Gauge::VARIANTS.len()],
 }
 
 impl LiveSample {
@@ -131,7 +135,7 @@ impl LiveSample {
             is_serving: true,
             scan,
             disks,
-            values: [f32::NAN; Gauge::ALL.len()],
+            values: [f32::NAN; Gauge::VARIANTS.len()],
         }
         .with(Gauge::Disk, fullest)
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use super::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 use crate::util::text::clean;
@@ -44,9 +45,9 @@ impl StoredSample {
     /// Compacts a sample. Disks and programs are left out if they are unchanged since `previous`,
     /// the stored sample of the second before.
     pub(crate) fn of(sample: &LiveSample, previous: Option<&LiveSample>) -> Self {
-        let gauges = Gauge::ALL
+        let gauges = Gauge::VARIANTS
             .iter()
-            .map(|(gauge, _)| sample.get(*gauge).map(|value| whole(value * 100.0)))
+            .map(|gauge| sample.get(*gauge).map(|value| whole(value * 100.0)))
             .collect();
 
         let has_same_disks =
@@ -90,7 +91,7 @@ impl StoredSample {
 
         let mut sample = LiveSample::new(second, uptime_s.into(), scan, disks);
         sample.is_serving = is_serving > 0;
-        for ((gauge, _), hundredths) in Gauge::ALL.into_iter().zip(gauges) {
+        for (&gauge, hundredths) in Gauge::VARIANTS.iter().zip(gauges) {
             sample = sample.with(gauge, hundredths.map(|value| f64::from(value) / 100.0));
         }
         sample

@@ -1,6 +1,8 @@
 //! The notices of work that fails or hangs: the step, the droplet, what DigitalOcean has answered,
 //! and what a person can do.
 
+use strum::VariantArray;
+
 use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{
     Advice, DropletId, FailedStep, FailureRecord, Member, Observation, Reply, Timing, Work, advise,
@@ -21,7 +23,7 @@ impl Notice {
         timing: &Timing,
     ) -> Vec<Self> {
         let mut notices = Vec::new();
-        for work in Work::ALL {
+        for &work in Work::VARIANTS {
             if let Some(record) = observation.current_failure(work, timing)
                 && is_worth_a_notice(&record, decision, observation)
             {

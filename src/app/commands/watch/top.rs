@@ -8,6 +8,7 @@ use clap::Args;
 use futures::StreamExt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 use crate::app::commands::find::{DropletChoice, refreshes};
 use crate::app::commands::text::{Cell, TextTable, plain};
@@ -147,8 +148,9 @@ fn droplet_document(row: &TopRow) -> Value {
         "odd": row.anomalies.iter().map(Anomaly::to_string).collect::<Vec<_>>(),
     });
 
-    for (gauge, key) in Gauge::ALL {
-        document[key] = json!(sample.and_then(|sample| sample.get(gauge)).map(two_decimals));
+    for &gauge in Gauge::VARIANTS {
+        document[gauge.key()] =
+            json!(sample.and_then(|sample| sample.get(gauge)).map(two_decimals));
     }
     document["disks"] = json!(sample.map(|sample| &*sample.disks));
     document["programs"] = match sample {

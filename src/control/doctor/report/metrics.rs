@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use strum::VariantArray;
 
 use super::fields::Listed;
 use super::survey::Survey;
@@ -67,7 +68,7 @@ pub async fn check(survey: &mut Survey<'_>, account: &Listed) -> Vec<Assumption>
     let window = Window { start: now.checked_sub(RANGE).unwrap_or(now), end: now };
     let mut assumptions = check_droplet(survey, &droplets, window).await;
     assumptions.extend(check_balancer(survey, balancer, &droplets, window).await);
-    for kind in ConnectionKind::ALL {
+    for &kind in ConnectionKind::VARIANTS {
         assumptions.push(check_connections(survey, balancer, kind, window).await);
     }
     assumptions

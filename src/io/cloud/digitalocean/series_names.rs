@@ -1,5 +1,7 @@
 //! What the API calls each series.
 
+use strum::VariantArray;
+
 use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 
 /// Returns the API's name of a series, and for bandwidth the interface and the direction.
@@ -23,7 +25,7 @@ pub fn droplet_series_name(
 }
 
 /// The kinds of connection for which a load balancer has a limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub(crate) enum ConnectionKind {
     Open,
     /// New TLS connections a second.
@@ -31,8 +33,6 @@ pub(crate) enum ConnectionKind {
 }
 
 impl ConnectionKind {
-    pub const ALL: [Self; 2] = [Self::Open, Self::NewTls];
-
     pub fn current_series(self) -> &'static str {
         match self {
             Self::Open => "frontend_connections_current",

@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use strum::VariantArray;
 
 use crate::model::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
 use crate::model::cluster::{Nonce, Release, ReleaseState, Tag, TagValue, Verdict, Version};
 
 /// What a person asked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, VariantArray)]
 #[serde(rename_all = "lowercase")]
 pub enum ReleaseKind {
     /// Try a new version, and use it if it works.
@@ -28,8 +29,6 @@ pub enum ReleaseKind {
 }
 
 impl ReleaseKind {
-    const ALL: [Self; 4] = [Self::Release, Self::Cancel, Self::Undo, Self::Repair];
-
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Release => "release",
@@ -146,7 +145,7 @@ impl ReleaseRecord {
         let minutes = parts.next()?.parse().ok();
         let verdict = Verdict::parse(parts.next()?);
         let host = parts.next()?.to_owned();
-        let kind = ReleaseKind::ALL.into_iter().find(|kind| kind.word() == word)?;
+        let kind = ReleaseKind::VARIANTS.iter().copied().find(|kind| kind.word() == word)?;
 
         Some(Self {
             origin,
@@ -248,7 +247,7 @@ mod tests {
             let errors =
                 ReleaseFailure::Errors { before: f64::from(rng.u32(..10_000)) / 1e4, since: 1.0 };
             let record = ReleaseRecord {
-                kind: rng.choice(ReleaseKind::ALL).unwrap(),
+                kind: *rng.choice(ReleaseKind::VARIANTS).unwrap(),
                 previous: rng.bool().then(|| release.in_use.clone()),
                 base_image: rng.bool().then_some(release.other.image),
                 retires_base: rng.bool(),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use strum::{EnumString, IntoStaticStr};
 
 use crate::model::cluster::tags::fields::parse_unix_seconds;
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Responses, Tag, TagValue};
@@ -36,8 +37,11 @@ impl Version {
 }
 
 /// What is known about the newest version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, EnumString, IntoStaticStr,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum ReleaseState {
     /// One droplet of the other version shows whether it works.
     Trial,
@@ -45,11 +49,6 @@ pub enum ReleaseState {
     Accepted,
     /// It does not work, or a person has rolled it back. The earlier version is in use.
     Rejected,
-}
-
-impl ReleaseState {
-    const ALL: [(Self, &'static str); 3] =
-        [(Self::Trial, "trial"), (Self::Accepted, "accepted"), (Self::Rejected, "rejected")];
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -79,8 +78,7 @@ impl Release {
     pub(crate) fn from_fields(fields: &str) -> Option<Self> {
         let mut parts = fields.split(':');
         let number = parts.next()?.parse().ok()?;
-        let word = parts.next()?;
-        let (state, _) = ReleaseState::ALL.into_iter().find(|(_, known)| *known == word)?;
+        let state = parts.next()?.parse().ok()?;
         let in_use = Version::parse(&mut parts)?;
         let other = Version::parse(&mut parts)?;
         let has_extra = match (parts.next(), parts.next()) {
@@ -93,10 +91,7 @@ impl Release {
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { number, state, in_use, other, has_extra } = self;
-        let word = ReleaseState::ALL
-            .into_iter()
-            .find(|(known, _)| known == state)
-            .map_or("", |(_, word)| word);
+        let word: &str = state.into();
         let extra = if *has_extra { ":extra" } else { "" };
         let image = in_use.image;
         let size = &in_use.size;

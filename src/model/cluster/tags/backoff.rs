@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use strum::VariantArray;
 
 use super::fields::parse_unix_seconds;
 use super::tag::OF_RELEASE;
@@ -12,7 +13,7 @@ use crate::model::cluster::{Tag, TagValue, Timing, elapsed};
 use crate::util::amount::plural;
 
 /// The kind of failure of an operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureClass {
     /// The clone did not become active in time, disappeared, or could not be prepared.
@@ -32,16 +33,6 @@ pub enum FailureClass {
 }
 
 impl FailureClass {
-    const ALL: [Self; 7] = [
-        Self::Boot,
-        Self::Health,
-        Self::Attach,
-        Self::Limit,
-        Self::Refused,
-        Self::Changed,
-        Self::Api,
-    ];
-
     /// Its name in the backoff tag.
     pub fn word(self) -> &'static str {
         match self {
@@ -56,7 +47,7 @@ impl FailureClass {
     }
 
     pub(super) fn from_word(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|class| class.word() == word)
+        Self::VARIANTS.iter().copied().find(|class| class.word() == word)
     }
 
     /// Describes it in a few words.
@@ -156,7 +147,7 @@ mod tests {
 
     #[test]
     fn the_backoff_doubles_up_to_15_minutes() {
-        for class in FailureClass::ALL {
+        for &class in FailureClass::VARIANTS {
             let wait = |failures| {
                 Backoff::after(class, failures, NOW, &Timing::default())
                     .remaining(NOW)

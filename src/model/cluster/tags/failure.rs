@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use strum::VariantArray;
 
 use super::fields::{MAX_TAG_LENGTH, parse_unix_seconds};
 use super::tag::{Tag, TagValue};
@@ -21,25 +22,22 @@ const PASSING_FAULT: Duration = Duration::from_secs(300);
 /// A record that is dated further ahead was written with a wrong clock.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
-/// Work that fails and waits independently of the other kinds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Work that fails and waits independently of the other kinds. Failures are reported in the order
+/// of the variants, so what prevents growth comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub(crate) enum Work {
     Addition,
-    /// A removal that has left its clone in service.
-    Removal,
+    /// The tags that autoscaling writes and deletes between operations.
+    Upkeep,
     /// Resuming operations that have left a droplet unfinished.
     Recovery,
     /// A step of a release in which an API request has failed.
     Release,
-    /// The tags that autoscaling writes and deletes between operations.
-    Upkeep,
+    /// A removal that has left its clone in service.
+    Removal,
 }
 
 impl Work {
-    /// In the order in which their failures are reported: what prevents growth comes first.
-    pub const ALL: [Self; 5] =
-        [Self::Addition, Self::Upkeep, Self::Recovery, Self::Release, Self::Removal];
-
     fn word(self) -> &'static str {
         match self {
             Self::Addition => "add",
@@ -52,7 +50,7 @@ impl Work {
 }
 
 /// The step at which an operation has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub(crate) enum FailedStep {
     /// Locking the cluster, and reading it with the lock.
     Start,
@@ -67,18 +65,6 @@ pub(crate) enum FailedStep {
 }
 
 impl FailedStep {
-    const ALL: [Self; 9] = [
-        Self::Start,
-        Self::Create,
-        Self::Boot,
-        Self::Attach,
-        Self::Health,
-        Self::Tag,
-        Self::Detach,
-        Self::Delete,
-        Self::Restart,
-    ];
-
     fn word(self) -> &'static str {
         match self {
             Self::Start => "start",
@@ -187,14 +173,14 @@ impl FailureRecord {
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
         let mut fields = fields.splitn(9, ':');
         let work = fields.next()?;
-        let work = Work::ALL.into_iter().find(|known| known.word() == work)?;
+        let work = Work::VARIANTS.iter().copied().find(|known| known.word() == work)?;
         let since = parse_unix_seconds(fields.next()?)?;
         let at = parse_unix_seconds(fields.next()?)?;
         let until = parse_unix_seconds(fields.next()?)?;
         let failures = fields.next()?.parse().ok()?;
         let class = FailureClass::from_word(fields.next()?)?;
         let step = fields.next()?;
-        let step = FailedStep::ALL.into_iter().find(|known| known.word() == step)?;
+        let step = FailedStep::VARIANTS.iter().copied().find(|known| known.word() == step)?;
 
         let mut droplets = Vec::new();
         for id in fields.next()?.split_terminator('-') {

@@ -1,6 +1,8 @@
 //! Why the cluster was scaled. The rule chooses a [`Motive`], a scaling record stores it as a
 //! [`RecordedReason`], and later decisions read it back.
 
+use strum::VariantArray;
+
 use super::scalings::RecordedReason;
 use crate::model::cluster::Metric;
 
@@ -75,7 +77,7 @@ static WORDS: [(Motive, &str, &str); 19] = [
 ];
 
 /// Why droplets have stopped serving.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub(crate) enum Loss {
     Failed,
     /// The droplet has failed its health check for so long that it is removed.
@@ -86,9 +88,6 @@ pub(crate) enum Loss {
 }
 
 impl Loss {
-    const ALL: [Self; 5] =
-        [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
-
     /// Returns how the reason ends for one droplet, and for several.
     fn endings(self) -> [&'static str; 2] {
         match self {
@@ -173,7 +172,7 @@ pub(super) fn describe_word(word: &str) -> String {
 
 /// Describes the loss of one droplet, whose name keeps its hyphens and dots.
 fn describe_loss(code: &str) -> Option<String> {
-    let mut endings = Loss::ALL.into_iter().map(|loss| loss.endings()[0]);
+    let mut endings = Loss::VARIANTS.iter().copied().map(|loss| loss.endings()[0]);
     let (name, ending) = endings.find_map(|ending| Some((code.strip_suffix(ending)?, ending)))?;
     let is_name = name != "a-droplet" && !name.ends_with("-droplets");
     is_name.then(|| name.replace('_', ".") + &ending.replace('-', " "))

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::Serialize;
+use strum::VariantArray;
 
 use super::fields::{
     MAX_TAG_LENGTH, host_label, name_droplets, name_label, parse_name, parse_unix_seconds,
@@ -55,7 +56,7 @@ pub struct WorkRecord {
 }
 
 /// What an operation does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
     Add,
@@ -104,7 +105,7 @@ pub struct WorkEnd {
     pub result: WorkResult,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkResult {
     Done,
@@ -118,23 +119,6 @@ pub enum WorkResult {
 }
 
 impl Task {
-    const ALL: [Self; 14] = [
-        Self::Add,
-        Self::Remove,
-        Self::Detach,
-        Self::Attach,
-        Self::PowerOn,
-        Self::Reboot,
-        Self::PowerCycle,
-        Self::Command,
-        Self::Recover,
-        Self::Pause,
-        Self::Resume,
-        Self::SetLimits,
-        Self::EndLimits,
-        Self::ForgetLimit,
-    ];
-
     fn code(self) -> &'static str {
         match self {
             Self::Add => "up",
@@ -158,7 +142,7 @@ impl Task {
         if code == FAILED_ADDITION {
             return Some(Self::Add);
         }
-        Self::ALL.into_iter().find(|task| task.code() == code)
+        Self::VARIANTS.iter().copied().find(|task| task.code() == code)
     }
 
     pub(crate) fn is_scaling(self) -> bool {
@@ -196,9 +180,6 @@ impl Task {
 }
 
 impl WorkResult {
-    const ALL: [Self; 5] =
-        [Self::Done, Self::Unchecked, Self::Interrupted, Self::Refused, Self::Failed];
-
     fn code(self) -> &'static str {
         match self {
             Self::Done => "done",
@@ -213,7 +194,7 @@ impl WorkResult {
 impl WorkEnd {
     fn parse(text: &str) -> Option<Self> {
         let (at, code) = text.split_once('-')?;
-        let result = WorkResult::ALL.into_iter().find(|result| result.code() == code)?;
+        let result = WorkResult::VARIANTS.iter().copied().find(|result| result.code() == code)?;
         Some(Self { at: parse_unix_seconds(at)?, result })
     }
 
@@ -482,7 +463,7 @@ mod tests {
             started_at: at(-600),
             series: Nonce::new(rng.u64(..)),
         };
-        let end = WorkEnd { at: at(60), result: rng.choice(WorkResult::ALL).unwrap() };
+        let end = WorkEnd { at: at(60), result: *rng.choice(WorkResult::VARIANTS).unwrap() };
         if rng.u8(..4) == 0 {
             return WorkRecord {
                 task: Task::SetLimits,
@@ -497,7 +478,7 @@ mod tests {
             at: at(0),
             millisecond: rng.i32(0..1000),
             nonce: Nonce::new(rng.u64(..)),
-            task: rng.choice(Task::ALL.into_iter().skip(2)).unwrap(),
+            task: rng.choice(Task::VARIANTS.iter().copied().skip(2)).unwrap(),
             droplets: (first_id..first_id + rng.u64(0..40)).map(DropletId).collect(),
             name: "web-1.example.com".repeat(3)[..rng.usize(1..=MAX_NAME)].to_owned(),
             position: rng.bool().then_some(position),

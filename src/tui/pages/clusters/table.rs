@@ -4,6 +4,7 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::Span;
+use strum::VariantArray;
 
 use crate::model::cluster::Metric;
 use crate::tui::format::{UNKNOWN, fit_name, monthly};
@@ -16,7 +17,7 @@ const SPACING: u16 = 2;
 const MIN_SPARKLINE_WIDTH: u16 = 8;
 const MAX_SPARKLINE_WIDTH: u16 = 60;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, VariantArray)]
 enum Column {
     Name,
     Status,
@@ -30,18 +31,6 @@ enum Column {
 }
 
 impl Column {
-    const ALL: [Self; 9] = [
-        Self::Name,
-        Self::Status,
-        Self::Serving,
-        Self::Limits,
-        Self::Cpu,
-        Self::Sparkline,
-        Self::Price,
-        Self::Autoscaling,
-        Self::Activity,
-    ];
-
     /// The columns that a narrow terminal loses, the least important first.
     const OPTIONAL: [Self; 7] = [
         Self::Limits,
@@ -114,8 +103,10 @@ impl FilledColumn {
 
 /// Returns the columns that fit and have content. The sparkline gets the room that is left.
 fn columns(clusters: &[Context], width: u16) -> Vec<FilledColumn> {
-    let mut columns =
-        Vec::from(Column::ALL.map(|column| FilledColumn::new(column, clusters, width)));
+    let mut columns = Column::VARIANTS
+        .iter()
+        .map(|&column| FilledColumn::new(column, clusters, width))
+        .collect::<Vec<_>>();
     columns.retain(|filled| filled.cells.iter().any(|cell| cell.width() > 0));
     for optional in Column::OPTIONAL {
         if total_width(&columns) > width {

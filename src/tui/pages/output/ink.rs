@@ -2,6 +2,7 @@
 
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
+use strum::VariantArray;
 
 use crate::tui::Theme;
 use crate::util::ink::{END_OF_INK, Ink};
@@ -22,11 +23,12 @@ fn pieces(text: &str) -> Vec<Piece<'_>> {
     let mut start = 0;
     for (at, _) in text.match_indices('\x1b') {
         let rest = &text[at..];
-        let (piece, code) = match Ink::ALL.into_iter().find(|ink| rest.starts_with(ink.code())) {
-            Some(ink) => (Piece::Start(ink), ink.code()),
-            None if rest.starts_with(END_OF_INK) => (Piece::End, END_OF_INK),
-            None => continue,
-        };
+        let (piece, code) =
+            match Ink::VARIANTS.iter().copied().find(|ink| rest.starts_with(ink.code())) {
+                Some(ink) => (Piece::Start(ink), ink.code()),
+                None if rest.starts_with(END_OF_INK) => (Piece::End, END_OF_INK),
+                None => continue,
+            };
         pieces.extend([Piece::Text(&text[start..at]), piece]);
         start = at + code.len();
     }
