@@ -39,6 +39,11 @@ def retried_quickly(self):
         raise self.retry(countdown=0.1)
     job()
 
+def copy_delayed_task(count):
+    redis = Redis(unix_socket_path=socket)
+    task = next(task for task in redis.hvals('unacked') if b'"eta": "' in task)
+    redis.hset('unacked', mapping={str(tag): task for tag in range(count)})
+
 def make_held_tasks_due():
     redis = Redis(unix_socket_path=socket)
     for tag, task in redis.hgetall('unacked').items():
@@ -69,8 +74,8 @@ impl Queue {
         fs::write(home.path().join("tasks.py"), TASKS).unwrap();
 
         let printed = recipe_line("command = ");
+        let printed = printed.replace("/etc/dropscale", project().join("assets").to_str().unwrap());
         let (before, after) = printed.split_once(r#""-h", "10.114.0.2""#).unwrap();
-        let after = after.replace("/etc/dropscale", project().join("assets").to_str().unwrap());
         let settings = format!(
             "{QUICK}\nmetrics.backlog.command = {before}'-s', '{}'{after}\nmetrics.backlog.per_droplet = {}",
             socket.display(),
@@ -154,4 +159,22 @@ fn the_recipe_asks_for_no_droplet_for_due_tasks_that_a_worker_keeps_to_itself() 
     // With a short delay instead, the tasks could be due before the worker has fetched them.
     queue.send(1, "make_held_tasks_due()");
     assert_eq!(queue.backlog(), Some(4.0));
+}
+
+#[test]
+#[ignore = "needs celery and redis-server"]
+fn the_recipe_finds_the_running_tasks_among_many_delayed_ones_in_small_parts() {
+    let queue = Queue::new();
+    queue.send(1, "job.apply_async(countdown=1800)");
+    queue.send(3, "job.delay()");
+    let _worker = queue.start_worker();
+    queue.wait_for("get started", "3");
+    queue.wait_for("hlen unacked", "4");
+    queue.send(1, "copy_delayed_task(5000)");
+
+    redis(&queue.socket, "config resetstat");
+    assert_eq!(queue.backlog(), Some(3.0));
+    let statistics = redis(&queue.socket, "info commandstats");
+    let (_, calls) = statistics.split_once("cmdstat_hscan:calls=").unwrap();
+    assert!(calls.split(',').next().unwrap().parse::<u32>().unwrap() >= 10, "{statistics}");
 }
