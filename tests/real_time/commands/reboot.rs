@@ -47,8 +47,11 @@ fn reboot_sends_the_requests_of_its_dry_run_and_ends_with_the_droplet_in_service
             .collect();
         let mut sent = changes(api.requests());
         for list in [&mut planned, &mut sent] {
-            let varying = ["<lock>", ":claim:", "<work>", "<result>", "dropscale-work:"];
+            let varying =
+                ["<lock>", ":claim:", "<work>", "<result>", "dropscale-work:", "dropscale-series:"];
             list.retain(|request| !varying.iter().any(|name| request.contains(name)));
+            // A wait of some seconds opens the lock, and so creates a lock and a reservation.
+            list.retain(|request| request != "POST /v2/tags");
         }
         assert_eq!(sent, planned);
     }
