@@ -2,6 +2,8 @@
 //! breach, if there is one. Its caller decides what dropscale could have known at that time.
 //!
 //! That the terminal is restored needs a real one, so `tests/real_time/tui` checks it.
+//!
+//! Only the suite `faults` checks that missing data removes no droplet.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

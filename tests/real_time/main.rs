@@ -1,5 +1,10 @@
 //! The tests on the real clock: the binary, sockets, terminals and servers. They mostly wait, so
 //! many run side by side.
+//!
+//! Such a test must also pass on a machine that stalls for seconds. Use `poll::PATIENCE` for every
+//! deadline, and assert no duration. Use a steady scenario or a `ManualClock`, and judge samples
+//! that change over time in virtual time instead. To act during a boot or a snapshot, give it the
+//! duration `SKIPPED_TIME`. Act, and then move the clock forward by that time.
 
 #![allow(
     clippy::unwrap_used,

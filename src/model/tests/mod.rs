@@ -1,5 +1,5 @@
-//! A test for each rule of `docs/autoscaling-rules.md`, with the numbers of its example, and for the
-//! harmless neighbour of each. `story` writes down what the API would return.
+//! A test for each rule of `docs/autoscaling-rules.md`, and for the harmless neighbour of each.
+//! `story` writes down what the API would return.
 
 mod droplets;
 mod story;

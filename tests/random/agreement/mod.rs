@@ -5,6 +5,8 @@
 //! `plan` draws a day, `run` lives through it with the programs in `machine` and `commands`, and `truth`
 //! keeps what has happened. `words` reads the outputs as a person would, and `present` and `past` hold
 //! them to each [`Law`]. `workers` has the days of queue workers, whose removals take hours.
+//!
+//! The days have releases and killed processes, but no faults of the API.
 
 mod breaches;
 mod commands;

@@ -1,5 +1,22 @@
-//! The laws of the notifications in `docs/service.md`, checked against the simulator's traffic at the moments
-//! of its samples. The samples have noise, so each check leaves a margin around its threshold.
+//! The laws of the notifications, checked against the simulator's traffic at the moments of its
+//! samples. The samples have noise, so each check leaves a margin around its threshold.
+//!
+//! A sample is *high* above `warn_errors`. Errors *go on* while the newest sample is high, and so
+//! are three of the last six, or while they come in the *waves* that `assessment::errors` defines.
+//! Within one run of the service, these laws hold:
+//!
+//! 1. **No silent outage.** After three high samples in a row, and while waves have at least 60
+//!    errors, the last message about errors is `server_errors`. Within an hour of a `recovered`,
+//!    three high samples among six are enough, as in a crash loop. After an alarm in that hour, the
+//!    next `recovered` waits for 30 minutes instead of five.
+//! 2. **No false all-clear.** `recovered` is never sent while the newest sample is high or unknown.
+//! 3. **A blip is nothing.** Errors that don't go on never send an alarm, and never prolong one.
+//! 4. **Every alarm ends**, after at most 40 minutes of readable samples in which errors did not go
+//!    on. It stays open if new clones have only diluted the errors.
+//! 5. **Worse is news.** An open alert is sent again when three samples in a row are three times as
+//!    high as a known level, or 30 points higher. That level is the lower of what the last message
+//!    reported and the highest sample of the half hour before. This happens at most once in ten
+//!    minutes.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -9,6 +9,9 @@
 //! `quiet` has sites with so few requests that chance shapes their metrics. `incidents` reads what
 //! each bad day tells a person, and `causes` scores that on random days. `alerts` checks the laws of
 //! the notifications.
+//!
+//! Autoscaling has to keep its limits, and to end an overload within 25 minutes. Servers that
+//! collapse under load can take longer. From seed 4000 on, the days also have late metrics.
 
 mod alerts;
 mod bad;

@@ -1,5 +1,15 @@
-//! The laws of waiting, which `docs/operations.md` lists. Times are the simulator's, in milliseconds
-//! since 1970.
+//! The laws of waiting. They hold apart from the time for which the API keeps a change back.
+//!
+//! 1. `up`, `attach`, `power-on` and `reboot` only succeed if the droplet exists, and has passed a
+//!    check since the change. If they cannot get a result, they succeed and say so.
+//! 2. While the API answers, no wait lasts over two minutes after the deletion of its droplet.
+//! 3. A change that may go first is not refused, and has the lock within 30 seconds, plus the rest
+//!    of a hook, a removal or the second law.
+//! 4. `attach` and `power-on` delay a booted clone by at most 90 seconds, plus its hooks. With late
+//!    reads, a deleted clone also holds up the others of its addition, until the second law ends
+//!    that.
+//!
+//! Times are the simulator's, in milliseconds since 1970.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

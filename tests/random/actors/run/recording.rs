@@ -1,5 +1,11 @@
 //! Records the requests of tests, so that `diff -r` shows whether a change of the code has changed
 //! them.
+//!
+//! Set `DROPSCALE_TEST_CASES=all` and `DROPSCALE_TEST_RECORD=FOLDER`, and run
+//!
+//! ```text
+//! cargo test -- --include-ignored actors:: commands::
+//! ```
 
 use std::path::PathBuf;
 use std::{env, fs};
