@@ -6,7 +6,7 @@ use crate::model::cluster::{Addition, Presence};
 
 impl Situation<'_> {
     /// Returns true if a machine that autoscales has the lock, and nothing shows that it works for a
-    /// person or a release.
+    /// person or a release. A person's `down` on that machine can look the same, and is waited for too.
     pub fn is_locked_by_autoscaling(self) -> bool {
         let observation = self.observation;
         let Some(lock) = observation.lock() else { return false };

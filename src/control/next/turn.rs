@@ -1,5 +1,8 @@
 //! Decides whether a series may take out its next droplets. A scale-up goes first, and a cluster
 //! keeps the droplets without which it would be overloaded.
+//!
+//! The estimate of the load is less exact just after a droplet has left, so a series that is close
+//! to 100% then waits for a newer sample.
 
 use jiff::Timestamp;
 

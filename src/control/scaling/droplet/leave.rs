@@ -2,6 +2,10 @@
 //! as finishing if it may have jobs. Until the shutdown, a clone gets work again if it turns out to
 //! be needed, or if a person asks for that. After that the removal always continues: if it is
 //! interrupted, the draining tag leads to the clone.
+//!
+//! While most droplets fail the health check, automatic removals stop. Three kinds of clones still
+//! leave: a trial that never passed the check, those that a release has replaced or no longer
+//! needs, and, during a rollback, those of the bad version if most other droplets are healthy.
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
