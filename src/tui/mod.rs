@@ -12,6 +12,9 @@
 //! slow disk blocks nothing. A click refers to the last frame, and counts only if it is released on
 //! the same item. The last step of each frame removes control characters, and in ASCII mode
 //! everything that is not ASCII.
+//!
+//! A figure that can appear twice on a screen comes from `status::figures`. At every terminal size
+//! up to 300×100, nothing is drawn outside its area, and nothing is expressed by colour alone.
 
 // Views get the time from their context. clippy.toml names the methods.
 #![warn(clippy::disallowed_methods)]

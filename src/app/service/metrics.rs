@@ -1,4 +1,7 @@
 //! The metrics for Prometheus. Unknown values are absent.
+//!
+//! `dropscale_operations_total` only counts an addition once its outcome is known, and leaves out
+//! refused operations.
 
 use std::fmt::Write;
 use std::sync::Arc;

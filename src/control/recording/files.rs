@@ -1,5 +1,7 @@
 //! Names, finds and prunes the files of recordings. Each file holds one hour of one cluster from
 //! one process, so writers never conflict, and a reader opens only the hours that it needs.
+//!
+//! If two configurations share the folder, the smaller limit wins.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,8 @@
 //! Runs `clone.check`. In a cluster without a load balancer, it is the health check.
+//!
+//! A failed connection may be the network's fault, so such failures must last for two minutes
+//! before they reject a release or count towards `replace_unhealthy_after`. A single refused login
+//! leaves the health unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;

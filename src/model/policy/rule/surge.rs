@@ -1,5 +1,7 @@
 //! The fast path: adds droplets as soon as live samples show that the CPUs are full. It never
 //! removes any.
+//!
+//! With the fast path on, low usage removes nothing until the newest clone is ten minutes old.
 
 use serde::Serialize;
 

@@ -1,5 +1,9 @@
 //! `rollback --from NAME`: a rollback that names the snapshot to leave. Unlike a plain rollback, it
 //! can be run late or twice, because it never affects another version.
+//!
+//! A name stands for the newest snapshot that still exists, as it does for `deploy`. If an older
+//! one of that name is in use or on trial, the rollback is refused. A deleted snapshot may only be
+//! known by its ID.
 
 use crate::model::cluster::{
     Advice, ClusterSpec, Image, Observation, Release, ReleaseKind, ReleaseState, ToAdvice, Version,

@@ -1,6 +1,9 @@
 //! Notices traffic that has vanished. After an outage, everyone returns at once, and a forecast
 //! that plans for little reserve must not have removed the droplets. That hold is cheap, so one sample
 //! starts it. Waking a person takes more evidence, which is [`LostTraffic`].
+//!
+//! If the samples stop altogether, the report waits twelve minutes for late ones. A restart forgets
+//! a fall that is more than about an hour old.
 
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
 //! Keeps the load below the limit at which the application is full. The limit follows from the
 //! stored one and from later overloads, and holds until good samples disprove it. If it simply expired,
 //! requests would fail in the next rush hour. So it is renewed, and probed off-peak.
+//!
+//! A limit that was only assumed ends after its first lifetime.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Trouble that only consists of unanswered requests. A crawler that hangs up looks the same in the
 //! totals, so such trouble holds removals, but gets no droplet and teaches nothing.
+//!
+//! The responses are read for twelve hours, so a shortfall that has lasted that long counts as
+//! usual.
 
 use super::Timeline;
 use super::step::TrafficStep;
