@@ -224,11 +224,11 @@ async fn the_details_of_a_scaling_have_one_count_while_a_clone_is_out() {
         }
     }
 
+    let has_own_counts = Regex::new("started: [0-9]+ → ").unwrap();
     let mut starts = 0;
     for _ in 0..8 {
         screen.press(KeyCode::Enter);
         starts += screen.text().matches("Scale-up started: ").count();
-        let has_own_counts = Regex::new("started: [0-9]+ → ").unwrap();
         assert!(!has_own_counts.is_match(&screen.text()), "{}", screen.text());
         screen.press(KeyCode::Esc);
         screen.keys("j");

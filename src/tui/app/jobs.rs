@@ -28,7 +28,7 @@ impl App {
             None => JobSubject::Cluster(cluster.spec.name.clone()),
         };
         let width = OutputPage::text_width(self.width);
-        let other_scaler = other_scaler(cluster).map(|presence| presence.host.to_string());
+        let other_scaler = other_scaler(cluster).map(|presence| presence.host.clone());
         JobScope { subject, config: self.shared.config.clone(), other_scaler, width }
     }
 

@@ -14,7 +14,7 @@ use ratatui::widgets::Paragraph;
 use crate::config::keymap::KeyAction;
 use crate::model::cluster::format_duration;
 use crate::tui::format::fit;
-use crate::tui::job::{JobEnd, JobKind};
+use crate::tui::job::{JobEnd, JobKind, ShownJob};
 use crate::tui::overlays::{choose_text_export, edit_config};
 use crate::tui::view::{Context, Effect, Hint, Task, View};
 use crate::tui::widgets::{heading, indented, note, rows_of, scrollbar, wrap};
@@ -87,7 +87,7 @@ impl OutputPage {
     }
 
     fn runs_job(&self, context: &Context) -> bool {
-        self.source == OutputSource::Job && context.job.is_some_and(|shown| shown.is_running())
+        self.source == OutputSource::Job && context.job.is_some_and(ShownJob::is_running)
     }
 
     fn shows_invalid_config(&self, context: &Context) -> bool {
