@@ -204,6 +204,18 @@ async fn at_the_minimum_a_single_reboot_adds_a_clone_first() {
     assert_eq!(desk.count_behind_balancer(), 6);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_stop_during_the_addition_runs_no_command() {
+    let mut desk = Desk::open("min = 5").await;
+    desk.keys(":run --rolling --on web001 update\n").await;
+    desk.screen.expect("Add and run (y)");
+    desk.keys("y").await;
+    desk.keys("b").await;
+    desk.keys("w").await;
+    desk.wait_for("You have stopped the series after 0 of 1 droplet").await;
+    assert_eq!(*desk.shell.runs.lock().unwrap(), [""; 0]);
+}
+
 /// Lets the time pass that a dialog needs before it can be confirmed.
 fn read(screen: &mut Screen, seconds: u64) {
     screen.app.stop_time_at(Instant::now() + Duration::from_secs(seconds * 1000));

@@ -176,6 +176,8 @@ impl Driver<'_> {
         let batch: Vec<DropletId> = series.next_batch().map(|droplet| droplet.id).collect();
         if needs_turn {
             self.wait_unless_halted(&batch).await?;
+        } else if self.halt.is_cancelled() {
+            return Err(DriverError::Stopped);
         }
 
         let count = batch.len();
