@@ -1,6 +1,6 @@
 //! The droplets that a person has marked, and those that a reboot or a command is meant for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::view::Context;
 use crate::control::worker::series::{RollingWork, SeriesDroplet, in_rolling_order};
@@ -64,6 +64,12 @@ pub enum RowMark {
 impl<'a> Context<'a> {
     pub(crate) fn marks(&self) -> &'a Marks {
         self.settings.marks.get(&self.settings.cluster).unwrap_or(&NO_MARKS)
+    }
+
+    /// Returns true if these droplets are marked, and no others.
+    pub(super) fn are_marked(&self, droplets: &VecDeque<SeriesDroplet>) -> bool {
+        let marks = self.marks();
+        marks.len() == droplets.len() && droplets.iter().all(|it| marks.contains_key(&it.id))
     }
 
     /// Returns true if there are marks, and no series shows its own in their place.

@@ -335,6 +335,8 @@ pub struct Settings {
     pub(crate) is_reversed: bool,
     /// The marked droplets, by the index of their cluster.
     pub(crate) marks: BTreeMap<usize, Marks>,
+    /// The marks from before a command ended early. They return when its rest is done.
+    pub(crate) earlier_marks: BTreeMap<usize, Marks>,
 }
 
 impl Settings {

@@ -61,7 +61,9 @@ impl App {
                 Effect::Sort(column) => self.shared.settings.sort_by(column),
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
                 Effect::SetMarks(marks) => {
-                    self.shared.settings.marks.insert(self.shared.settings.cluster, marks);
+                    let settings = &mut self.shared.settings;
+                    settings.marks.insert(settings.cluster, marks);
+                    settings.earlier_marks.remove(&settings.cluster);
                 }
                 Effect::ShowOutput(source) => self.open_output(source),
                 Effect::Remember(line) => {

@@ -84,16 +84,32 @@ impl App {
         }
     }
 
-    /// Marks the droplets that are left. After a complete command the marks stay, since a reboot often
-    /// follows.
+    /// Marks the droplets that are left. After a complete command, the marks are those from before its
+    /// first step, since a reboot often follows.
     fn mark_rest(&mut self, cluster: usize, state: &SeriesState) {
         let series = &state.series;
-        let marks = self.shared.settings.marks.entry(cluster).or_default();
+        let settings = &mut self.shared.settings;
+        let marks = settings.marks.entry(cluster).or_default();
+        let earlier = settings.earlier_marks.remove(&cluster);
+        let is_command = series.work.command().is_some();
+
         if !series.waiting.is_empty() {
-            *marks = series.waiting.iter().map(|left| (left.id, left.name.clone())).collect();
-        } else if series.work.command().is_none() {
+            let rest = series.waiting.iter().map(|left| (left.id, left.name.clone())).collect();
+            let before = std::mem::replace(marks, rest);
+            if is_command {
+                settings.earlier_marks.insert(cluster, earlier.unwrap_or(before));
+            }
+        } else if !is_command {
             for droplet in series.done.iter().chain(series.skipped.iter().map(|it| &it.droplet)) {
                 marks.remove(&droplet.id);
+            }
+        } else if let Some(earlier) = earlier {
+            // Another command may have run on other droplets, and the rest is then still to be done.
+            let is_done = |id| series.done.iter().any(|droplet| droplet.id == id);
+            if marks.keys().copied().all(is_done) {
+                *marks = earlier;
+            } else {
+                settings.earlier_marks.insert(cluster, earlier);
             }
         }
     }

@@ -80,6 +80,7 @@ impl AppShared {
             sort: None,
             is_reversed: false,
             marks: BTreeMap::new(),
+            earlier_marks: BTreeMap::new(),
         };
 
         Self {

@@ -90,8 +90,7 @@ pub(super) fn way_on(context: &Context) -> Option<Part> {
     let state = context.cluster.series.as_ref()?;
     let end = state.end.as_ref()?;
     let left = &state.series.waiting;
-    let marks = context.marks();
-    if left.is_empty() || !left.iter().all(|droplet| marks.contains_key(&droplet.id)) {
+    if left.is_empty() || !context.are_marked(left) {
         return None;
     }
 
@@ -100,7 +99,7 @@ pub(super) fn way_on(context: &Context) -> Option<Part> {
     // After a failure, the person has to read its cause first.
     if is_usual_reboot && end.problem.is_none() {
         let key = reboot_key(context);
-        let effect = format!("goes on with {}", plural(marks.len(), "marked droplet"));
+        let effect = format!("goes on with {}", plural(left.len(), "marked droplet"));
         let part = Part::of_key(&key, "goes on", theme);
         return Some(part.or_longer(Priority::Medium, key_hint(&key, &effect, theme)));
     }

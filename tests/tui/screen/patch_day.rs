@@ -185,6 +185,9 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     desk.wait_for("The series has run a command on web002, web001").await;
     let runs = ["web003", "web002", "web002", "web001"].map(|name| format!("{name}: update `now`"));
     assert_eq!(*desk.shell.runs.lock().unwrap(), runs);
+
+    desk.keys("ib").await;
+    desk.screen.expect("Reboot 3 marked droplets?");
 }
 
 #[tokio::test(start_paused = true)]

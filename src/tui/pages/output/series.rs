@@ -55,8 +55,14 @@ fn describe_end(state: &SeriesState, end: &SeriesEnd, context: &Context) -> Stri
     if !series.waiting.is_empty() {
         let left: Vec<&str> = series.waiting.iter().map(|it| it.name.as_str()).collect();
         let left = short_list(&left, |name| escape(name));
-        lines.push(format!("Not done, and now marked: {left}."));
-        lines.push(format!("{}, {}.", series.condition_to_go_on(), way_on(state, context)));
+        let (condition, way_on) = (series.condition_to_go_on(), way_on(state, context));
+        if context.are_marked(&series.waiting) {
+            lines.push(format!("Not done, and now marked: {left}."));
+            lines.push(format!("{condition}, {way_on}."));
+        } else {
+            lines.push(format!("Not done: {left}."));
+            lines.push(format!("{condition}, mark only these, and {way_on}."));
+        }
     } else if series.work.command().is_some() {
         let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);
         lines.push(format!(
