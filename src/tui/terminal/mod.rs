@@ -145,17 +145,18 @@ impl TerminalSession {
         has_failed: fn(ExitStatus) -> bool,
     ) -> io::Result<()> {
         self.suspend();
-        let result = self.tty.lend(|| command.status());
-        let failure = match result {
-            Ok(status) if has_failed(status) => Some(format!("{name} failed")),
-            Ok(_) => None,
-            Err(error) => Some(format!("Cannot run {name}: {error}")),
-        };
-        if let Some(failure) = failure {
+        // The terminal stays lent for the question, because the Ctrl-C that has ended the program can
+        // reach this process later.
+        self.tty.lend(|| {
+            let failure = match command.status() {
+                Ok(status) if has_failed(status) => format!("{name} failed"),
+                Ok(_) => return Ok(()),
+                Err(error) => format!("Cannot run {name}: {error}"),
+            };
             let failure = clean(&failure);
             writeln!(io::stdout(), "\n{failure}. Press Enter to return to dropscale.")?;
-            self.tty.lend(|| io::stdin().read_line(&mut String::new()))?;
-        }
+            io::stdin().read_line(&mut String::new()).map(drop)
+        })?;
         self.resume()
     }
 
