@@ -242,6 +242,13 @@ fn at_the_maximum_a_reboot_says_why_no_clone_can_be_added() {
 }
 
 #[test]
+fn a_single_mark_is_named_because_it_overrides_the_cursor() {
+    let mut screen = Screen::new(Fixture::new(5));
+    screen.keys("j jjb");
+    screen.expect("Reboot the marked droplet web001?");
+}
+
+#[test]
 fn only_the_reboot_uses_the_marks() {
     let mut screen = Screen::new(Fixture::new(5));
     screen.keys("j j j ");

@@ -336,6 +336,7 @@ fn refuse_choice(
 
 fn name_droplets(choice: &DropletChoice, droplets: &[SeriesDroplet]) -> String {
     match (choice, droplets) {
+        (DropletChoice::Marked(_), [only]) => format!("the marked droplet {}", only.name),
         (_, [only]) => only.name.clone(),
         (DropletChoice::All, _) => format!("all {}", droplets.len()),
         (DropletChoice::Marked(_), _) => plural(droplets.len(), "marked droplet"),
