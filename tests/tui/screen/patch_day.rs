@@ -219,6 +219,18 @@ async fn a_stop_during_the_addition_runs_no_command() {
     assert_eq!(*desk.shell.runs.lock().unwrap(), [""; 0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_command_for_all_waits_for_a_clone_that_is_being_added() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys("u").await;
+    desk.keys("y").await;
+    desk.wait_for("○ healthy").await;
+    desk.let_pass(GLANCE * 4).await;
+    desk.keys(":run --rolling update\n").await;
+    desk.screen.expect("web005 is still being added");
+    desk.wait_for("Run in turn on all 6?").await;
+}
+
 /// Lets the time pass that a dialog needs before it can be confirmed.
 fn read(screen: &mut Screen, seconds: u64) {
     screen.app.stop_time_at(Instant::now() + Duration::from_secs(seconds * 1000));

@@ -133,11 +133,19 @@ fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview
     let observation = &input.evaluation.observation;
     let mut offer = None;
     if let Some(shortage) = series.shortage(input) {
-        let addition = shortage.plan_addition(input).map_err(|refusal| {
-            let why = refusal.explain(observation);
-            advise!("{}.\n\nNo clone can be added first: {}", shortage.reason, why)
-        })?;
-        offer = Some(addition);
+        match shortage.plan_addition(input) {
+            Ok(addition) => offer = Some(addition),
+            // As in a shell, the load only gets a warning then.
+            Err(_) if series.is_single_command() && series.plan(None, input).is_ok() => {}
+            Err(refusal) => {
+                let why = refusal.explain(observation);
+                return Err(advise!(
+                    "{}.\n\nNo clone can be added first: {}",
+                    shortage.reason,
+                    why
+                ));
+            }
+        }
     }
 
     let explain = |refusal: SeriesRefusal| refusal.explain(observation);

@@ -95,9 +95,16 @@ pub(super) fn explain_series(context: &Context, request: &SeriesRequest) -> Dial
     }
 
     let series = request.line_up(observation);
+    if let Some(why) = refuse_new_clone(&series, observation) {
+        return refuse(&why);
+    }
     match cluster.plan_series(&series) {
         Some(Ok(preview)) => describe_series(request, &series, preview, context),
-        Some(Err(why)) => refuse(&context.advise(&why)),
+        Some(Err(why)) => {
+            let mut paragraphs = vec![context.advise(&why)];
+            paragraphs.extend(describe_way_around(&series, context));
+            refuse(&paragraphs.join("\n\n"))
+        }
         None => refuse(STILL_READING),
     }
 }
@@ -115,7 +122,9 @@ fn describe_series(
     let after = if offer.is_some() { "After the addition, this" } else { "This" };
     let time = format_duration(plan.duration);
     paragraphs.push(format!("{after} takes about {time}{beside}. Quitting stops the series."));
-    paragraphs.extend(describe_way_around(request, offer.as_ref(), context));
+    if offer.is_some() {
+        paragraphs.extend(describe_way_around(series, context));
+    }
 
     let mut cautions = offer.as_ref().map_or_default(|offer| offer.addition.warnings.texts());
     let mut requests = offer.as_ref().map_or_default(|offer| offer.addition.requests.clone());
@@ -183,18 +192,11 @@ fn describe_order(series: &RollingSeries, droplets: &[SeriesDroplet], context: &
 }
 
 /// Says how to reboot one droplet without waiting for a clone, if only the load asks for that.
-fn describe_way_around(
-    request: &SeriesRequest,
-    offer: Option<&Offer>,
-    context: &Context,
-) -> Option<String> {
-    offer?;
-    let (RollingWork::Reboot(RebootMethod::Graceful), DropletChoice::Named(droplets)) =
-        (&request.work, &request.droplets)
-    else {
+fn describe_way_around(series: &RollingSeries, context: &Context) -> Option<String> {
+    if series.work != RollingWork::Reboot(RebootMethod::Graceful) || series.waiting.len() != 1 {
         return None;
-    };
-    let [droplet] = &droplets[..] else { return None };
+    }
+    let droplet = series.waiting.front()?;
     let change = Change::Reboot(droplet.id, RebootMethod::Graceful);
     context.cluster.at_start_of(&change)?.plan(&change).ok()?;
     let key = context.first_key(KeyContext::Page, KeyAction::Palette);
@@ -260,6 +262,9 @@ pub(super) fn explain_run(context: &Context, request: &RunRequest) -> Dialog {
     let command = request.command.clone();
     let work = RollingWork::Command { command: command.clone(), batch_size: NonZeroUsize::MIN };
     let series = SeriesRequest { work, droplets: request.droplets.clone() }.line_up(observation);
+    if let Some(why) = refuse_new_clone(&series, observation) {
+        return refuse(&why);
+    }
     let mut chosen = Vec::from(series.waiting);
     // A series ends with the base droplet, but the table starts with it.
     chosen.reverse();
@@ -308,6 +313,13 @@ pub(super) fn run_on_all(context: &Context, request: &RunRequest) -> Dialog {
         effect: ConfirmedEffect { next: None, ..dialog.effect },
         ..dialog
     }
+}
+
+/// Refuses a command for a clone that is being added. Skipping it would leave it without an update.
+fn refuse_new_clone(series: &RollingSeries, observation: &Observation) -> Option<String> {
+    let mut members = series.waiting.iter().filter_map(|droplet| observation.member(droplet.id));
+    let clone = members.find(|member| member.is_pending())?;
+    Some(format!("{} is still being added. Wait for it, or mark the others.", clone.droplet.name))
 }
 
 /// Refuses a choice of which no droplet is left.
