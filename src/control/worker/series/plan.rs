@@ -244,8 +244,9 @@ pub(crate) fn series_duration(
     spec: &ClusterSpec,
 ) -> Duration {
     let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-    // No step takes much longer than the configured waits allow.
-    let step = RETURN_TIME.min(spec.timing.drain + spec.timing.health);
+    // Short timeouts are a sign of quick droplets, which usually need less than half of them.
+    let timing = &spec.timing;
+    let step = RETURN_TIME.min((timing.drain + timing.boot + timing.health) / 2);
     let mut total = step * steps;
     if observation.scaled_by().is_some() {
         let pause = observation.refresh_interval(spec.timing.poll) * REFRESHES_FOR_AUTOSCALING;
