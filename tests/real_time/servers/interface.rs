@@ -50,7 +50,8 @@ fn the_editor_gets_no_token_and_a_mistake_can_be_edited_again() {
     let fleet = Fleet::start(1);
     let seen = fleet.path("variables");
     let edit = r#"if grep -q 'max = 30' "$2"; then new=x; else new=12; fi
-sed -i "s/^max = .*/max = $new/" "$2""#;
+sed -i "s/^max = .*/max = $new/" "$2"
+if [ $new = 12 ]; then sed -i '1i read_only = true' "$2"; fi"#;
     fleet.write_program("editor", &format!("env > {}\n{edit}", seen.display()));
     let mut command = fleet.command(&[]);
     command.env("EDITOR", "editor --wait").env("COPY", format!("dop_v1_{}", "0a".repeat(32)));
@@ -62,6 +63,7 @@ sed -i "s/^max = .*/max = $new/" "$2""#;
     pty.expect("enter edit again");
     pty.keys("\r");
     pty.expect("clusters.web.max: 30 → 12");
+    pty.expect("restart dropscale to use the new read_only");
 
     let variables = fs::read_to_string(seen).unwrap();
     assert!(variables.contains("EDITOR="), "{variables}");

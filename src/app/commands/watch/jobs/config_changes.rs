@@ -12,6 +12,10 @@ use crate::model::cluster::ToAdvice;
 use crate::tui::job::JobScope;
 use crate::util::ink::Ink;
 
+/// The settings that the interface only reads when it starts, besides those that choose its droplets.
+const READ_AT_START: [&str; 7] =
+    ["auto", "default_cluster", "journal", "mouse", "read_only", "recording_days", "recording_mb"];
+
 pub fn show(
     scope: &JobScope,
     global: &Global,
@@ -57,6 +61,13 @@ pub fn show(
     if names(before) != names(&after) {
         needs_restart.push("list of clusters".to_owned());
     }
+    let (old, new) = (values(before), values(&after));
+    let is_read_at_start = |key: &&String| {
+        let name = key.rsplit('.').next().unwrap_or_default();
+        !key.starts_with("keys.") && READ_AT_START.contains(&name)
+    };
+    let changed = new.keys().filter(|key| old.get(*key) != new.get(*key));
+    needs_restart.extend(changed.filter(is_read_at_start).cloned());
     if !needs_restart.is_empty() {
         console.warn(&format!("restart dropscale to use the new {}", needs_restart.join(", ")));
     }
