@@ -13,8 +13,17 @@ use crate::tui::job::JobScope;
 use crate::util::ink::Ink;
 
 /// The settings that the interface only reads when it starts, besides those that choose its droplets.
-const READ_AT_START: [&str; 7] =
-    ["auto", "default_cluster", "journal", "mouse", "read_only", "recording_days", "recording_mb"];
+const READ_AT_START: [&str; 9] = [
+    "auto",
+    "colors",
+    "default_cluster",
+    "journal",
+    "mouse",
+    "read_only",
+    "recording_days",
+    "recording_mb",
+    "theme",
+];
 
 pub fn show(
     scope: &JobScope,
