@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag,
-    TagKind, TagValue, is_reserved_tag, owning_cluster,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Presence,
+    Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice::{self, ShellCommand};
 
@@ -301,12 +301,16 @@ impl Resources {
     /// Returns the machine that scales these droplets at the moment.
     fn scaling_host(&self, droplets: &[&Droplet]) -> Option<String> {
         let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
-        let presences = tags.filter_map(|tag| match Tag::parse(tag)?.value {
-            TagValue::Presence(presence) => Some(presence),
-            _ => None,
-        });
-        let newest = presences.max_by_key(|presence| (presence.at, !presence.is_on))?;
-        newest.is_alive(self.at).then_some(newest.host)
+        let mut presences: Vec<Presence> = tags
+            .filter_map(|tag| match Tag::parse(tag)?.value {
+                TagValue::Presence(presence) => Some(presence),
+                _ => None,
+            })
+            .collect();
+        presences.sort_by_key(|presence| (presence.at, !presence.is_on));
+
+        let scaler = Presence::last_alive(presences.iter(), self.at)?;
+        Some(scaler.host.clone())
     }
 
     /// Returns the command that makes a cluster of a group, unless something else scales it.
@@ -418,8 +422,7 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::cluster::PoolMember;
-    use crate::model::cluster::{Health, Presence};
+    use crate::model::cluster::{Health, PoolMember};
 
     fn resources(tags: &[&[&str]]) -> Resources {
         let droplet = |(id, tags): (u64, &&[&str])| {
@@ -529,5 +532,17 @@ mod tests {
         assert_eq!(all.groups()[0].describe(), "load balancer, scaled by dropscale on bastion");
         all.at += Presence::EXPIRY * 2;
         assert_eq!(all.groups()[0].describe(), "load balancer, managed by dropscale");
+    }
+
+    #[test]
+    fn a_container_that_has_stopped_does_not_hide_its_successor() {
+        let started_at = Timestamp::UNIX_EPOCH;
+        let stopped_at = started_at + jiff::SignedDuration::from_secs(30);
+        let started = Presence::new(started_at, true, (1, 5), "new").tag("web");
+        let stopped = Presence::new(stopped_at, false, (1, 5), "old").tag("web");
+        let mut all = resources(&[&["web", &stopped, &started]]);
+        all.balancers = vec![balancer("lb", &[0])];
+        all.at = stopped_at;
+        assert_eq!(all.groups()[0].describe(), "load balancer, scaled by dropscale on new");
     }
 }
