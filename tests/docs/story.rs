@@ -192,7 +192,7 @@ async fn whatever_the_demo_advises_to_type_is_accepted() {
 async fn a_rollback_says_that_fewer_droplets_serve_meanwhile() {
     let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t\n")];
     let dialog = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 111).await.pop().unwrap();
-    assert!(dialog.contains("The bad version leaves before its successors serve"), "{dialog}");
+    assert!(dialog.contains("The bad version can leave before its successors serve"), "{dialog}");
 }
 
 #[tokio::test(start_paused = true)]
