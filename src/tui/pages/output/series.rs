@@ -42,7 +42,10 @@ pub fn describe(state: &SeriesState, context: &Context) -> String {
 
 fn describe_end(state: &SeriesState, end: &SeriesEnd, context: &Context) -> String {
     let series = &state.series;
-    let sentence = |advice| format!("{}.", escape(&context.sentence(&context.advise(&advice))));
+    let sentence = |advice| {
+        let text = context.sentence(&context.advise(&advice)).replace('`', "");
+        format!("{}.", escape(&text))
+    };
     let ink = if end.problem.is_some() { Ink::Warning } else { Ink::Strong };
     let mut lines = Vec::from_iter(state.describe_end().map(|text| ink.paint(&sentence(text))));
 
