@@ -40,19 +40,21 @@ pub(super) fn describe(running: &SeriesState, viewpoint: Viewpoint<'_>) -> Row {
         row.add(Part::new(Priority::High, label(step.time_left(context))));
     }
 
+    let other_work = describe_other_work(running, context);
     match (&step, &running.message) {
         (Some(step), _) => {
             if let Some(note) = step.note(context) {
                 row.add(Part::new(Priority::Low, label(note)));
             }
         }
-        (None, Some(message)) => {
+        // Other work says in fewer words what the series waits for.
+        (None, Some(message)) if other_work.is_empty() => {
             let text = context.sentence(&context.advise(message));
             row.add(Part::new(Priority::High, context.highlight(label(text))));
         }
-        (None, None) => {}
+        (None, _) => {}
     }
-    for work in describe_other_work(running, context) {
+    for work in other_work {
         row.add(Part::new(Priority::Medium, Line::styled(work, theme.capacity)));
     }
     if !running.is_halting {
