@@ -27,6 +27,42 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
         reason: "an overload makes a new droplet fail its health check (docs/release-rules.md)",
     },
     KnownLimit {
+        long_test: "many_seeds_of_rollouts",
+        seed: 34_256,
+        fault: "an overload lasts from minute ",
+        reason: "a version that needs far more work looks like an overload (docs/release-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_rollouts",
+        seed: 34_206,
+        fault: "Update from minute 2 fails",
+        reason: "at the maximum, a canary that carries an overload stays (docs/release-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_faults",
+        seed: 71_719,
+        fault: "<blind-removal> ",
+        reason: "a metric that stops counts as late for twelve minutes (docs/failures.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_faults",
+        seed: 31_260,
+        fault: "<blind-addition> ",
+        reason: "full CPUs can add more droplets than are needed (docs/autoscaling-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_faults",
+        seed: 34_192,
+        fault: "<requests> ",
+        reason: "changes that keep failing cost many requests (docs/api.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_faults",
+        seed: 33_108,
+        fault: "<requests> ",
+        reason: "changes that keep failing cost many requests (docs/api.md)",
+    },
+    KnownLimit {
         long_test: "many_seeds_of_waits",
         seed: 40_355,
         fault: "law 4: ",

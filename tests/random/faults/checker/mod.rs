@@ -54,14 +54,14 @@ pub fn report(plan: &Plan, outcome: &Outcome) -> Option<String> {
     let mut problems = Vec::new();
     for (name, check) in CHECKS {
         if let Some(problem) = check(&checker) {
-            problems.push(format!("seed {} fails <{name}>: {problem}", plan.seed));
+            problems.push(format!("<{name}> {problem}"));
         }
     }
 
     if problems.is_empty() {
         return None;
     }
-    Some(format!("{}\n{plan:?}\n{outcome}", problems.join("\n")))
+    Some(format!("seed {}: {}\n{plan:?}\n{outcome}", plan.seed, problems.join("; ")))
 }
 
 impl Checker<'_> {
