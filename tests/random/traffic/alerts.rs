@@ -356,7 +356,8 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_alerts_keep_their_laws_on_random_days() {
-    try_seeds((0..24).collect(), try_seed, "many_seeds_of_alerts");
+    let with_two_samples_at_once = [34_276];
+    try_seeds((0..24).chain(with_two_samples_at_once).collect(), try_seed, "many_seeds_of_alerts");
 }
 
 #[test]

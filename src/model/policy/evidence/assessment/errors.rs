@@ -75,6 +75,28 @@ impl ErrorLevel {
         }
         if newest.server_errors >= FEW_ERRORS { Self::High { percent } } else { Self::Unknown }
     }
+
+    /// Returns the percentage of errors that were lasting until the newest sample, unless their last
+    /// sample was already there at the last check. Two samples can arrive together.
+    pub fn find_missed(
+        observation: &Observation,
+        timing: &Timing,
+        policy: &Policy,
+        last_checked_sample: Timestamp,
+    ) -> Option<f64> {
+        let limit_percent = policy.warn_errors?;
+        let newest = observation.recent_responses(timing)?.last()?;
+        let (_, earlier) = observation.responses.as_deref()?.split_last()?;
+        let run = last(earlier, LASTING_SAMPLES);
+
+        let is_new = run.last()?.at > last_checked_sample;
+        let is_recent = elapsed(run.first()?.at, newest.at) <= timing.metrics_step * 4;
+        let are_high = run.iter().all(|step| step.error_share() > limit_percent / 100.0);
+        if is_new && is_recent && are_high && are_enough(run, LASTING_SAMPLES) {
+            return Some(Responses::sum(run)?.error_share() * 100.0);
+        }
+        None
+    }
 }
 
 /// Errors that go on although good samples lie between them, unlike [`ErrorLevel::Lasting`].
