@@ -101,6 +101,11 @@ fn describe_change(key: &str, value: &str, context: &Context) -> String {
         editor = format!("\n\n`{palette}config` opens the file.");
     }
     match (find_origin(key, name, config), &config.file) {
+        // The line can be in a table such as `[clusters.web.target]`, where it has a shorter name.
+        (Some(Origin::File(place)), _) if key.contains('.') => {
+            let (number, file) = (place.line, &place.file);
+            format!("Change line {number} of {file}, so that {key} is {value}.{editor}")
+        }
         (Some(Origin::File(place)), _) => {
             format!("Change line {} of {}:{line}{editor}", place.line, place.file)
         }

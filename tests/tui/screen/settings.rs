@@ -37,7 +37,7 @@ fn a_target_is_backtested_above_its_line() {
         let words = ["backtest", "--targets", "50"].map(str::to_owned);
         assert_eq!(job.kind, JobKind::Command(words.into()));
         screen.expect("Change line 8 of /etc/web.toml");
-        screen.expect("target.cpu = 50");
+        screen.expect("target.cpu is 50");
     }
 }
 
