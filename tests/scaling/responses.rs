@@ -139,7 +139,10 @@ async fn a_series_stops_at_its_first_broken_droplet_wherever_in_a_sample_it_star
         sleep(Duration::from_secs(delay_s)).await;
         let (end, updated) = bench.update(1, 0).await;
 
-        let advice = format!("To take it out, run `dropscale detach {}`", bench.id_of("web001"));
+        let advice = format!(
+            "If it is the cause, take it out: run `dropscale detach {}`",
+            bench.id_of("web001")
+        );
         assert!(reason(&end).starts_with(ROSE) && reason(&end).ends_with(&advice), "{end:?}");
         assert_eq!((updated, bench.holds()), (1, 0));
         assert!(bench.clones().iter().all(|clone| clone.attached));

@@ -1,7 +1,9 @@
 //! Describes what a watch of the responses has found, and where its suspects are now.
 
 use super::{Place, ResponseWatch};
-use crate::model::cluster::{Advice, Droplet, Message, Observation, advise, short_list};
+use crate::model::cluster::{
+    Advice, Droplet, Message, Observation, Remedy, Role, advise, short_list,
+};
 use crate::model::findings::{ErrorRise, ErrorShares};
 
 impl ResponseWatch {
@@ -130,7 +132,9 @@ impl ResponseWatch {
         };
         let command = known.command_for("detach", first);
         let advice = if is_one {
-            advise!("To take it out, run {}", command)
+            let is_clone = known.member(first.id).is_some_and(|it| it.role == Role::Clone);
+            let remedy = if is_clone { Remedy::Detach(first.id) } else { Remedy::Command(command) };
+            Advice::new("If it is the cause, take it out: ").run(remedy)
         } else {
             advise!("Take each of them out, starting with {}", command)
         };
