@@ -196,7 +196,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     ),
     bind("log_lines", KeyAction::LogLines, &[ch('z')], DATA, "fill the page with log lines"),
     bind("copy", KeyAction::Copy, &[ch('y')], DATA, "the IP address, event or log line"),
-    bind("export", KeyAction::Export, &[ch('x')], DATA, "export this page as CSV or JSON"),
+    bind("export", KeyAction::Export, &[ch('x')], DATA, "this page, or an incident's report"),
     bind("move_up", KeyAction::Up, &[UP, ch('k')], MOVE, "the previous row or chart"),
     bind("move_down", KeyAction::Down, &[DOWN, ch('j')], MOVE, "the next row or chart"),
     bind(

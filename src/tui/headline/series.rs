@@ -102,11 +102,11 @@ pub(super) fn way_on(context: &Context) -> Option<Part> {
     if is_usual_reboot && end.problem.is_none() {
         let key = reboot_key(context);
         let effect = format!("goes on with {}", plural(left.len(), "marked droplet"));
-        let part = Part::of_key(&key, "goes on", theme);
+        let part = Part::of_key(&key, "goes on rebooting", theme);
         return Some(part.or_longer(Priority::Medium, key_hint(&key, &effect, theme)));
     }
     let line = context.first_key(KeyContext::Page, KeyAction::Palette) + "output";
-    let part = Part::new(Priority::High, key_hint(&line, "says how to go on", theme));
+    let part = Part::new(Priority::High, key_hint(&line, "shows the stopped series", theme));
     (context.last_output == Some(OutputSource::Series)).then_some(part)
 }
 

@@ -415,7 +415,11 @@ impl View for Confirm {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        usual_buttons(self.button())
+        let mut hints = usual_buttons(self.button());
+        if self.stops_series() {
+            hints.insert(0, (KeyAction::Withdraw, "stop the series"));
+        }
+        hints
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

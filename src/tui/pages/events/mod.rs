@@ -441,10 +441,10 @@ impl View for EventsPage {
         let mut hints = vec![
             (KeyAction::Logs, if has_final_logs { "final logs" } else { KeyAction::Logs.label() }),
             (KeyAction::Open, "details"),
+            KeyAction::Export.hint(),
             (KeyAction::Left, "earlier"),
             KeyAction::ShorterRange.hint(),
             KeyAction::LongerRange.hint(),
-            KeyAction::Export.hint(),
             KeyAction::Filter.hint(),
             KeyAction::Copy.hint(),
         ];

@@ -88,7 +88,9 @@ fn way_on(state: &SeriesState, context: &Context) -> String {
             format!("type {palette}{}", rest.and_then(|it| it.arguments()).unwrap_or_default())
         }
         RollingWork::Command { .. } => {
-            format!("repeat the {palette}run line without any --on. The palette remembers it")
+            format!(
+                "repeat the {palette}run line, which the palette remembers. If it has --on, leave that out"
+            )
         }
     }
 }
