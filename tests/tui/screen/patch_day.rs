@@ -182,7 +182,7 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     desk.keys(":\n\n").await;
     desk.screen.expect("Run in turn on 2 marked droplets?");
     desk.keys("y").await;
-    desk.wait_for("The series has run a command on web002, web001").await;
+    desk.wait_for("The series has run a command on web001, web002").await;
     let runs = ["web003", "web002", "web002", "web001"].map(|name| format!("{name}: update `now`"));
     assert_eq!(*desk.shell.runs.lock().unwrap(), runs);
 

@@ -75,8 +75,8 @@ pub fn show(
         let name = key.rsplit('.').next().unwrap_or_default();
         !key.starts_with("keys.") && READ_AT_START.contains(&name)
     };
-    let changed = new.keys().filter(|key| old.get(*key) != new.get(*key));
-    needs_restart.extend(changed.filter(is_read_at_start).cloned());
+    let edited = new.keys().filter(|key| old.get(*key) != new.get(*key));
+    needs_restart.extend(edited.filter(is_read_at_start).cloned());
     if !needs_restart.is_empty() {
         console.warn(&format!("restart dropscale to use the new {}", needs_restart.join(", ")));
     }
