@@ -37,6 +37,32 @@ fn only_series_of_one_kind_are_added_up() {
 }
 
 #[test]
+fn the_word_count_alone_does_not_choose_among_columns() {
+    for (titles, names) in [
+        ("nb_visits,nb_actions,bounce_count", r#""nb_visits", "nb_actions" and "bounce_count""#),
+        ("likeCount,commentCount,reach", r#""likeCount", "commentCount" and "reach""#),
+        ("Anzahl Käufe,Dauer,Umsatz", r#""Anzahl Käufe", "Dauer" and "Umsatz""#),
+    ] {
+        let refusal = refusal(&hours(titles, &["1800,3600,900"]));
+        assert!(refusal.contains(&format!("{names} all have numbers")), "{refusal}");
+    }
+
+    for (titles, cells) in [
+        ("doc_count", &["3600"][..]),
+        ("status,doc_count", &["200,2700", "404,900"]),
+        ("doc_count,is_weekend", &["3600,0"]),
+        ("count,nb_visits", &["3600,900"]),
+        ("count(id),nb_visits", &["3600,900"]),
+        ("hit_count,nb_visits", &["3600,900"]),
+        ("web1_count,web2_count,other", &["1800,1800,900"]),
+        ("eu_count,us_count,cpu", &["1800,1800,40"]),
+    ] {
+        let trace = read(&hours(titles, cells));
+        assert_eq!(trace.map(|trace| rates(&trace)), Ok(vec![1.0; 12]), "{titles}");
+    }
+}
+
+#[test]
 fn services_are_added_up_whatever_their_names_are() {
     for (titles, cells) in [
         ("users req/s,orders req/s", &["1,2"][..]),

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::number::parse_any;
+use super::number::{is_number, parse_any};
 use super::options::{TraceError, UNIT};
+use super::source::list;
 use super::table::TraceTable;
-use super::title::{Meaning, Measures, start_alike};
+use super::time::is_time;
+use super::title::{Meaning, Measures, counts_something, start_alike};
 
 /// How many whole numbers a column needs to be taken for a count. Fewer may be whole by chance.
 const ENOUGH_NUMBERS: usize = 10;
@@ -60,6 +62,43 @@ impl TraceTable<'_> {
         }
         let problem = format!("{problem}, or name their unit if both count requests");
         Err(TraceError::new(problem).with_choices(UNIT))
+    }
+
+    /// Fails if only the word "count" sets the `chosen` columns apart from numbers in the `others`.
+    pub(super) fn check_counts(
+        &self,
+        chosen: &[usize],
+        others: &[usize],
+        time: &[usize],
+    ) -> Result<(), TraceError> {
+        let titles: Vec<String> = chosen.iter().map(|column| self.title(*column)).collect();
+        let is_sum = titles.len() > 1;
+        let are_servers = is_sum && titles.iter().all(|title| start_alike(title, &titles[0]));
+        if are_servers || !titles.iter().all(|title| counts_something(title)) {
+            return Ok(());
+        }
+
+        let mut numbers = others.to_vec();
+        numbers.retain(|column| {
+            let title = self.title(*column);
+            // Servers such as `eu_count` and `us_count` can have their CPU usage beside them.
+            let describes_sum = is_sum && Meaning::of(&title) == Meaning::Other;
+            !title.is_empty()
+                && !describes_sum
+                && self.is_column_of(*column, |cell| is_number(cell) && !is_time(cell))
+        });
+        self.take_calendar(&mut numbers, time);
+        if numbers.iter().all(|column| chosen.contains(column)) {
+            return Ok(());
+        }
+
+        let names: Vec<String> =
+            numbers.iter().map(|column| format!("{:?}", self.title(*column))).collect();
+        Err(TraceError::new(format!(
+            "no title names requests, and the columns {} all have numbers. Give the one with the \
+             traffic the title \"requests\"",
+            list(&names)
+        )))
     }
 
     /// Fails unless the rows that these columns name are series of one kind.

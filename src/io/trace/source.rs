@@ -144,7 +144,7 @@ impl ColumnNames {
     }
 }
 
-fn list(names: &[String]) -> String {
+pub(super) fn list(names: &[String]) -> String {
     if names.len() > MAX_NAMES {
         return format!("{} and {} more", names[..MAX_NAMES].join(", "), names.len() - MAX_NAMES);
     }

@@ -288,7 +288,8 @@ impl<'a> TraceTable<'a> {
         let repeats_time =
             |column: usize| calendar.iter().any(|it| it.column == column && !it.may_be_flag);
         let labels: Vec<usize> = others
-            .into_iter()
+            .iter()
+            .copied()
             .filter(|column| !values.contains(column) && Some(*column) != droplets)
             .filter(|column| !repeats_time(*column) && self.has_names(*column, &time))
             .collect();
@@ -301,6 +302,11 @@ impl<'a> TraceTable<'a> {
             (None, _) => UnitOrigin::Assumed,
         };
         self.check_columns(&values, unit)?;
+        if !matches!(meaning, Meaning::Rate(_)) {
+            let unlabelled: Vec<usize> =
+                others.into_iter().filter(|column| !labels.contains(column)).collect();
+            self.check_counts(&values, &unlabelled, &time)?;
+        }
         let measures = Measures::of(&self.title(values[0]));
         // Beside a column of requests, names can only say whose requests they are.
         if !measures.names_requests() {

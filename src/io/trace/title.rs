@@ -255,6 +255,18 @@ pub fn ends_with_requests(title: &str) -> bool {
     noun.is_some_and(|noun| names_requests(&[noun]))
 }
 
+/// Returns true for a title such as `bounce_count`, which counts something that need not be requests.
+pub fn counts_something(title: &str) -> bool {
+    let mut title_words = words(title);
+    title_words.retain(|word| !is_in(word, "count anzahl"));
+    // In SQL, `count(id)` counts the rows.
+    let counts_rows = title.to_lowercase().contains("count(");
+    Meaning::of(title) == Meaning::Count
+        && !names_requests(&title_words)
+        && !is_general(title)
+        && !counts_rows
+}
+
 /// Returns true for the rate of all requests, such as `Requests/s`.
 pub fn is_general_rate(title: &str) -> bool {
     let is_general = |word: &String| is_general_word(word) || is_in(word, "rate rps rpm current");
