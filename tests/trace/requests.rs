@@ -158,6 +158,15 @@ fn a_time_zone_is_only_suggested_for_times_that_repeat_at_night() {
     assert!(refusal.ends_with("If each row is one request, export only the times"), "{refusal}");
 }
 
+#[test]
+fn no_time_zone_is_suggested_for_rows_that_only_have_dates() {
+    for days in [["2026-10-24", "2026-10-25"], ["2026-10-24 00:00", "2026-10-25 00:00"]] {
+        let [first, second] = days;
+        let refusal = refusal(&format!("date,requests\n{first},5\n{second},7\n{second},9\n"));
+        assert!(refusal.contains("same time as line 3. Remove one of them"), "{refusal}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(24, 256)))]
 

@@ -429,7 +429,8 @@ fn check_repeated_times(points: &[Point], zone: TraceZone) -> Result<(), TraceEr
     let problem = format!("this row has the same time as line {}", first.line);
     // Without a time zone, an hour of the night repeats when the clocks are set back.
     let is_at_night = |point: Point| !(5..22).contains(&(point.at_ms / 3_600_000 % 24));
-    if zone == TraceZone::Assumed && repeated.all(|pair| is_at_night(pair[0])) {
+    let has_only_dates = points.iter().all(|point| point.at_ms % 86_400_000 == 0);
+    if zone == TraceZone::Assumed && !has_only_dates && repeated.all(|pair| is_at_night(pair[0])) {
         return Err(TraceError::at(second.line.into(), problem).with_choices(TIME_ZONE));
     }
     let fix = "Remove one of them. If each row is one request, export only the times";
