@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2154,SC3013
 # Prints the logs of web servers, and the rotated parts of any log. The caller sets `since` and `end`
 # in seconds since 1970, `lines` to the most lines of a log, and `mark` to the start of the script's
 # own lines. `follows` is empty unless new lines are wanted too.
@@ -36,6 +36,16 @@ bisect() {
 
 is_compressed() {
   case $1 in *.gz | *.bz2 | *.xz | *.zst | *.lz4 | *.zip) return 0 ;; esac
+  return 1
+}
+
+# Succeeds if file $1 is one of the other arguments, also under another name.
+is_among() {
+  sought=$1
+  shift
+  for other; do
+    if [ "$other" -ef "$sought" ]; then return 0; fi
+  done
   return 1
 }
 
@@ -97,7 +107,7 @@ report_rotated() {
   for log; do
     if first=$(time_at "$log" 1) && [ "$first" -le "$since" ]; then continue; fi
     list_rotated "$log" | while IFS= read -r rotated; do
-      for given; do [ "$given" != "$rotated" ] || continue 2; done
+      if is_among "$rotated" "$@"; then continue; fi
       advice="To see its older lines, name $rotated too"
       if is_compressed "$rotated"; then advice="Its older lines are in $rotated, which is compressed"; fi
       printf '%s\n' "${mark}note $log was rotated during the period. $advice"
@@ -115,7 +125,7 @@ print_rotated() {
 
     printf '\n==> %s <==\n' "$log"
     printf '%s\n' "$all_rotated" | while IFS= read -r rotated; do
-      for given; do [ "$given" != "$rotated" ] || continue 2; done
+      if is_among "$rotated" "$@"; then continue; fi
       tail -n "$lines" -- "$rotated"
     done | tail -n "$lines"
     echo
@@ -166,8 +176,9 @@ has_changed() {
   may_have_rotated "$1"
 }
 
-# Prints the rank and the path of each current log in the web servers' folders. If there are too many,
-# the stock logs come first, and the requests of the period before the errors.
+# Prints the rank, the kind and the path of each current log in the web servers' folders. If there are too
+# many, the stock logs come first, and the requests of the period before the errors. A file sorts before a
+# link, because only its own name leads to its rotated parts.
 rank_web_logs() {
   for folder in "$root/nginx" "$root/apache2" "$root/httpd" "$root/caddy"; do
     # Caddy's folder is often closed and empty, because Caddy logs to the journal.
@@ -186,20 +197,24 @@ rank_web_logs() {
       else
         continue
       fi
-      if is_web_log "$file"; then printf '%s\n' "$rank $file"; fi
+      if [ -L "$file" ]; then kind='link'; else kind='file'; fi
+      if is_web_log "$file"; then printf '%s\n' "$rank $kind $file"; fi
     done
   done
 }
 
 list_web_logs() {
   count=0
-  rank_web_logs | sort | while read -r rank file; do
-    if [ ! -r "$file" ]; then
+  rank_web_logs | sort | while read -r rank kind file; do
+    if is_among "$file" "$@"; then
+      continue
+    elif [ ! -r "$file" ]; then
       case $rank in
         1) printf '%s\n' "${mark}note cannot open $file: Permission denied" >&2 ;;
         2 | 3) printf '%s\n' "${mark}note the SSH user may not read $file" >&2 ;;
       esac
     elif [ $((count += 1)) -le $max_logs ]; then
+      set -- "$@" "$file"
       printf '%s\n' "$file"
     elif [ "$rank" -lt 4 ]; then
       echo "${mark}note only $max_logs logs are read. Name yours in logs.files" >&2

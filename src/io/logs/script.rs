@@ -19,6 +19,10 @@ const WEB_LOGS: &str = include_str!("../../../assets/web_logs.sh");
 
 const COMPRESSED: &str = "*.gz|*.bz2|*.xz|*.zst|*.lz4|*.zip";
 
+/// Continues a loop over files if `$f` is already in `$@`, also under another name.
+const SKIP_KNOWN: &str =
+    r#"for known do if [ "$f" = "$known" ] || [ "$f" -ef "$known" ]; then continue 2; fi; done"#;
+
 /// The most lines of a droplet that are searched for a text or a moment.
 const MAX_SEARCHED_LINES: usize = 100_000;
 
@@ -111,7 +115,9 @@ pub fn final_logs(source: &LogSource) -> String {
             let print_end = format!(r#"tail -n {FINAL_LOG_LINES} -- "$f"; echo"#);
             let print_unless_compressed =
                 format!("case $f in {COMPRESSED}) ;; *) {print_end};; esac");
-            format!("{oldest_first} | while IFS= read -r f; do {print_unless_compressed}; done")
+            let print_once =
+                format!(r#"{SKIP_KNOWN}; set -- "$@" "$f"; {print_unless_compressed}"#);
+            format!("{oldest_first} | while IFS= read -r f; do {print_once}; done")
         }
         LogSource::Command(command) => {
             format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command))
@@ -139,14 +145,18 @@ fn files(paths: &[String], query: &LogQuery, lines: usize, before_lines: &str) -
     let patterns = quote_patterns(paths);
     let print_change_time =
         format!(r#"printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f""#);
-    // The loop collects the uncompressed files in `$@`, which `tail` then gets.
+    // The loop collects the uncompressed files in `$@`, which `tail` then gets. Links come last,
+    // because only a file's own name leads to its rotated parts.
     let start = format!(
-        r#"for f in {patterns}; do
+        r#"for wanted in file link; do for f in {patterns}; do
+             if [ -L "$f" ]; then kind=link; else kind=file; fi;
+             [ $kind = $wanted ] || continue;
+             {SKIP_KNOWN};
              case $f in {COMPRESSED}) printf '{MARK}compressed %s\n' "$f"; continue;; esac;
              set -- "$@" "$f";
              [ -f "$f" ] && [ -r "$f" ] || continue;
              echo {MARK}sample starts; tail -n 100 -- "$f"; {print_change_time};
-           done;
+           done; done;
            [ $# -gt 0 ] || exit 1;
            {before_lines};
            tail -v -n {lines}"#
@@ -163,11 +173,14 @@ fn files(paths: &[String], query: &LogQuery, lines: usize, before_lines: &str) -
 /// each file that appears later.
 fn follow_files(patterns: &str, lines: usize) -> String {
     let print_line = format!(r#"printf '{MARK}line %s\t%s\n' "$f" "$line""#);
-    // A new file whose name starts with a known one is its rotated copy.
+    // A new file whose name starts with a known one is its rotated copy. During a rotation, a link
+    // can point to nothing.
     format!(
         r#"-F -- "$@" & main=$!;
            while sleep 1 && kill -0 $main 2>/dev/null; do for f in {patterns}; do
              for known do case $f in "$known"*|{COMPRESSED}) continue 2;; esac; done;
+             [ -e "$f" ] || continue;
+             {SKIP_KNOWN};
              set -- "$f" "$@";
              tail -n {lines} -F -- "$f" | while IFS= read -r line; do {print_line}; done &
            done; done;
@@ -216,4 +229,61 @@ fn quote_patterns(paths: &[String]) -> String {
 fn quote_pattern(path: &str) -> String {
     let (home, rest) = path.strip_prefix("~/").map_or(("", path), |rest| ("~/", rest));
     home.to_owned() + &rest.split('*').map(quote).collect::<Vec<_>>().join("*")
+}
+
+#[cfg(target_os = "linux")]
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+    use std::process::Command;
+
+    use jiff::Timestamp;
+
+    use super::*;
+
+    /// Returns what a script prints in a folder that has a log under three names, and its rotated part.
+    fn output_of(script: &str) -> String {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path().join("nginx");
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("shop-access.log.1"), "older\n").unwrap();
+        fs::write(folder.join("shop-access.log"), "newer\n").unwrap();
+        symlink("shop-access.log", folder.join("current-access.log")).unwrap();
+        fs::hard_link(folder.join("shop-access.log"), folder.join("twin-access.log")).unwrap();
+
+        let variables = format!("since=0 end= follows= lines=100 mark='{MARK}'");
+        let mut shell = Command::new("sh");
+        shell.current_dir(folder).env("DROPSCALE_LOG_ROOT", root.path());
+        let output = shell.arg("-c").arg([&variables, WEB_LOGS, script].join("\n")).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    }
+
+    #[test]
+    fn each_file_is_read_once() {
+        let query = LogQuery {
+            source: LogSource::default(),
+            since: Timestamp::UNIX_EPOCH,
+            end: LogEnd::Now,
+            grep: String::new(),
+            max_past_lines: 100,
+        };
+        let mut outputs = vec![output_of("print_web_logs")];
+        for patterns in [
+            &["shop*.log", "shop-a*.log"][..],
+            &["*.log"],
+            &["shop-access.log", "./shop-access.log"],
+            &["shop-access.log", "../nginx/shop-access.log.1"],
+        ] {
+            let paths: Vec<String> = patterns.iter().map(ToString::to_string).collect();
+            let output = output_of(&files(&paths, &query, 100, r#"print_rotated "$@""#));
+            // The samples come before the first heading.
+            outputs.push(output.split_once("==> ").unwrap().1.to_owned());
+        }
+
+        for output in outputs {
+            let counts = ["older\n", "newer\n"].map(|line| output.matches(line).count());
+            assert_eq!(counts, [1, 1], "{output}");
+        }
+    }
 }
