@@ -2,12 +2,15 @@
 //! after all headers, so cutting off the end would turn a failed request into none. Likewise, what a search
 //! finds is kept wherever it stands.
 
-use super::request::read_request;
+use serde_json::Value;
+
+use super::request::{find_record, read_request};
+use super::severity::wrapped_line;
 
 /// The most characters of a line that are kept.
 pub const MAX_LINE_CHARS: usize = 4000;
 
-/// The lengths to which long words are cut, until the line fits.
+/// The lengths to which long words and values are cut, until the line fits.
 const WORD_LIMITS: [usize; 3] = [2000, 400, 80];
 
 /// The length of the longest escape sequence, such as `\u00e9`.
@@ -16,36 +19,79 @@ const ESCAPE_BYTES: usize = 6;
 /// How many characters are kept on each side of what a search finds in a removed part.
 const CONTEXT_CHARS: usize = 100;
 
-/// What can be kept of a long line.
-#[derive(Debug, PartialEq)]
-pub enum LongLine {
-    /// The line is no request, or has its status near the start.
-    SafeToCut,
-    /// The request with shorter words.
-    Shortened(String),
-    /// The request has too many words before its status.
-    LosesStatus,
+/// What is kept of a long line.
+pub struct LongLine {
+    /// The line, which may still have to be cut off.
+    pub text: String,
+    /// Whether the line is a request that has too many words or fields before its status.
+    pub loses_request: bool,
 }
 
 pub fn shorten(line: &str) -> LongLine {
-    let Some(request) = read_request(line) else { return LongLine::SafeToCut };
-    if request.status.is_none() {
-        return LongLine::SafeToCut;
+    // A wrapper that is cut off is no valid JSON, which would hide the line inside it.
+    let inner = wrapped_line(line);
+    let line = inner.as_deref().map_or(line, str::trim_end);
+
+    let gist = |line: &str| read_request(line).map(|it| (it.status, it.target.is_some(), it.kind));
+    let original = gist(line);
+    let keeps_request = |shorter: &str| gist(first_chars(shorter, MAX_LINE_CHARS)) == original;
+
+    if let Some(text) = cut_values(line)
+        && keeps_request(&text)
+    {
+        return LongLine { text, loses_request: false };
+    }
+    if original.is_none_or(|(status, ..)| status.is_none()) {
+        return LongLine { text: line.to_owned(), loses_request: false };
     }
 
-    let mut shorter = String::new();
+    let mut text = String::new();
     for limit in WORD_LIMITS {
-        shorter = line.split_inclusive([' ', '"']).map(|word| cut_word(word, limit)).collect();
-        if shorter.len() <= MAX_LINE_CHARS {
+        text = line.split_inclusive([' ', '"']).map(|word| cut_word(word, limit)).collect();
+        if text.len() <= MAX_LINE_CHARS {
             break;
         }
     }
+    LongLine { loses_request: !keeps_request(&text), text }
+}
 
-    let start = first_chars(&shorter, MAX_LINE_CHARS);
-    if read_request(start).is_some_and(|kept| kept.status == request.status) {
-        LongLine::Shortened(shorter)
-    } else {
-        LongLine::LosesStatus
+/// Shortens the long values in a record, such as a stack trace. Returns `None` unless it then fits.
+fn cut_values(line: &str) -> Option<String> {
+    let json = find_record(line)?;
+    let before = line.strip_suffix(json)?;
+    let mut record: Value = serde_json::from_str(json).ok()?;
+    for limit in WORD_LIMITS {
+        cut_value(&mut record, limit);
+        let shorter = format!("{before}{record}");
+        if shorter.len() <= MAX_LINE_CHARS {
+            return Some(shorter);
+        }
+    }
+    None
+}
+
+fn cut_value(value: &mut Value, limit: usize) {
+    /// About how long an item of a list is, such as a frame of a stack trace.
+    const ITEM_CHARS: usize = 80;
+
+    match value {
+        Value::String(text) => {
+            if let Some((end, _)) = text.char_indices().nth(limit) {
+                text.replace_range(end.., "…");
+            }
+        }
+        Value::Array(items) => {
+            items.truncate(limit / ITEM_CHARS);
+            for item in items {
+                cut_value(item, limit);
+            }
+        }
+        Value::Object(fields) => {
+            for field in fields.values_mut() {
+                cut_value(field, limit);
+            }
+        }
+        _ => {}
     }
 }
 
@@ -99,7 +145,7 @@ mod tests {
     use super::*;
 
     fn status_after_cut(line: &str) -> Option<u16> {
-        let LongLine::Shortened(shorter) = shorten(line) else { return None };
+        let shorter = shorten(line).text;
         read_request(&shorter.chars().take(MAX_LINE_CHARS).collect::<String>())?.status
     }
 
@@ -127,8 +173,19 @@ mod tests {
     #[test]
     fn only_a_request_can_lose_its_status() {
         let words = "a b ".repeat(MAX_LINE_CHARS);
-        assert_eq!(shorten(&words), LongLine::SafeToCut);
-        let record = json!({ "uri": "/", "cookie": words, "status": 502 });
-        assert_eq!(shorten(&record.to_string()), LongLine::LosesStatus);
+        assert!(!shorten(&words).loses_request);
+        assert!(shorten(&format!("GET /a {words} status=502")).loses_request);
+    }
+
+    #[test]
+    fn a_stack_trace_before_the_status_hides_no_request() {
+        let frame = "    at Cart.add (/app/cart.js:7)\n";
+        for stack in [json!(frame.repeat(700)), json!(vec![frame; 700])] {
+            let record = json!({ "stack": stack, "method": "GET", "path": "/", "status": 500 });
+            let docker = json!({ "log": format!("{record}\n"), "stream": "stdout" });
+            for line in [record.to_string(), format!("shop-1  | {record}"), docker.to_string()] {
+                assert_eq!(status_after_cut(&line), Some(500));
+            }
+        }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! A [`LogReader`] reads one droplet. `remote` does that over SSH: it runs a `script`, and `stream`
 //! and `past` limit what that writes. `parse`, `time` and `severity` turn the output into lines, with the
-//! tables in `formats`. The [`Collector`] has a reader for each droplet, and `merge` puts their
-//! lines in order. A `notice` explains every line that is missing.
+//! tables in `formats`, after `docker` has joined split ones. The [`Collector`] has a reader for each
+//! droplet, and `merge` puts their lines in order. A `notice` explains every line that is missing.
 //!
 //! For the summary, `facts` finds what a line reports: its `request`, with one of the `clients`, and
 //! its `author`. `digest` adds that up, and `caveats` words the notes.
@@ -17,6 +17,7 @@ mod caveats;
 mod clients;
 mod collector;
 mod digest;
+mod docker;
 mod facts;
 mod final_logs;
 mod formats;
@@ -41,6 +42,7 @@ use std::time::Duration;
 
 pub use collector::{Collector, LogBatch};
 pub(crate) use digest::{Digest, ParsedBatch, ParsedLine};
+pub(crate) use docker::SplitLines;
 pub(crate) use facts::LineRules;
 pub(crate) use final_logs::{FetchedFinalLogs, fetch_final_logs};
 use futures::future::BoxFuture;

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::docker::SplitLines;
 use super::formats::without_colors;
 use super::long_line::{self, LongLine, MAX_LINE_CHARS};
 use super::past::Cut;
@@ -62,6 +63,7 @@ pub struct LineParser {
     /// While the end of a file is sampled, its last line with a time.
     sample: Option<String>,
     previous: Option<StampedLine>,
+    split_lines: SplitLines,
     /// For each file that has had lines, whether any had a time. A command has the empty path.
     has_times: BTreeMap<String, bool>,
     /// The log whose older lines the script has left out, until its first line arrives.
@@ -112,6 +114,7 @@ impl LineParser {
             zones: BTreeMap::new(),
             sample: None,
             previous: None,
+            split_lines: SplitLines::default(),
             has_times: BTreeMap::new(),
             cut_log: None,
             notices: Vec::new(),
@@ -149,8 +152,14 @@ impl LineParser {
             LogSource::Journal(_) if text == JOURNAL_DENIED => Err(LogNotice::JournalDenied),
             LogSource::Journal(_) => self.parse_journal(text).ok_or_else(|| parse_complaint(text)),
             LogSource::Files(_) => self.parse_tail_output(text),
-            LogSource::Command(_) => Ok(vec![self.parse_text(None, text)]),
+            LogSource::Command(_) => Ok(Vec::from_iter(self.parse_part(None, text))),
         }
+    }
+
+    /// Returns the lines that still lack their last part, because no more output is read.
+    pub fn finish(&mut self) -> Vec<LogLine> {
+        let unfinished = self.split_lines.take_unfinished();
+        unfinished.iter().map(|(path, text)| self.parse_text(Some(path), text)).collect()
     }
 
     /// Returns the paths of the files in which no line has had a time so far.
@@ -169,7 +178,7 @@ impl LineParser {
             self.previous = None;
             return Ok(Vec::new());
         }
-        Ok(vec![self.parse_text(None, text)])
+        Ok(Vec::from_iter(self.parse_part(None, text)))
     }
 
     /// Handles a line of the script itself.
@@ -184,7 +193,7 @@ impl LineParser {
                 if let Some((path, text)) = value.split_once('\t')
                     && !text.is_empty()
                 {
-                    return Ok(vec![self.parse_text(Some(path), text)]);
+                    return Ok(Vec::from_iter(self.parse_part(Some(path), text)));
                 }
             }
             "note" if is_for_summary || is_before_first_file => return Err(parse_complaint(value)),
@@ -214,7 +223,7 @@ impl LineParser {
         let (path, text) = path_and_text.split_once('\t')?;
         // `grep` adds the colon.
         let text = text.strip_prefix(':')?;
-        let line = self.parse_text(Some(path), text);
+        let line = self.parse_part(Some(path), text)?;
 
         // The script can start in the middle of an old entry, whose rest would look new.
         let has_no_time = self.has_times.get(path) == Some(&false);
@@ -286,6 +295,12 @@ impl LineParser {
         Some(lines)
     }
 
+    /// Parses a line of a file or a command. Returns `None` if its end is still to follow.
+    fn parse_part(&mut self, path: Option<&str>, text: &str) -> Option<LogLine> {
+        let whole = self.split_lines.join(path.unwrap_or(&self.file), text)?;
+        Some(self.parse_text(path, &whole))
+    }
+
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
         let text: &str = &without_colors(text);
         let zone = self.zones.get(path.unwrap_or(&self.file)).copied().unwrap_or(self.zone);
@@ -343,12 +358,9 @@ impl LineParser {
         if self.purpose != Purpose::Summary || text.len() <= MAX_LINE_CHARS {
             return text.into();
         }
-        match long_line::shorten(text) {
-            LongLine::Shortened(shorter) => return shorter.into(),
-            LongLine::LosesStatus => {
-                self.notices.push(message("some requests are too long, and are not counted"));
-            }
-            LongLine::SafeToCut => {}
+        let LongLine { text, loses_request } = long_line::shorten(text);
+        if loses_request {
+            self.notices.push(message("some requests are too long, and are not counted"));
         }
         text.into()
     }

@@ -116,6 +116,12 @@ impl LogStream<'_> {
             }
         };
 
+        if self.query.end != LogEnd::Never {
+            for line in self.parser.finish() {
+                past.add(line, self.query);
+            }
+        }
+
         let has_timed_out = end == StreamEnd::Open && deadline.is_at_limit();
         if has_timed_out && (self.query.end != LogEnd::Never || self.parser.is_past_marked()) {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;

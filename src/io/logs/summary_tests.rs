@@ -248,6 +248,38 @@ fn an_exception_of_rails_is_the_only_row_of_its_entry() {
     }
 }
 
+/// Returns the records that Docker's JSON file has for a line.
+pub(super) fn docker_records(line: &str, at: Timestamp) -> String {
+    let mut records = String::new();
+    for part in format!("{line}\n").as_bytes().chunks(16 * 1024) {
+        let log = String::from_utf8_lossy(part);
+        let record = serde_json::json!({ "log": log, "stream": "stdout", "time": at });
+        writeln!(records, "{record}").unwrap();
+    }
+    records
+}
+
+#[test]
+fn a_request_that_docker_has_split_counts_with_its_failure() {
+    let mut output = "==> /var/lib/docker/containers/a/a-json.log <==\n".to_owned();
+    for second in 0..120 {
+        let record = if second % 10 == 0 {
+            let stack = "    at Cart.add (/app/cart.js:7)\n".repeat(600);
+            serde_json::json!({
+                "level": "error", "msg": "no stock", "stack": stack,
+                "method": "GET", "path": "/cart", "status": 500,
+            })
+        } else {
+            serde_json::json!({ "level": "info", "method": "GET", "path": "/cart", "status": 200 })
+        };
+        output += &docker_records(&record.to_string(), Timestamp::from_second(second).unwrap());
+    }
+
+    let Summary { total, errors, .. } = summarise(&LogSource::Files(Vec::new()), [output]);
+    let errors: Vec<_> = errors.iter().map(|error| (&*error.pattern, error.count)).collect();
+    assert_eq!((total.requests, total.failed, errors), (120, 12, vec![("no stock", 12)]));
+}
+
 /// Summarises four requests a second, of which every `nth` fails. Each is logged in each of these files, in a
 /// format in which `@` is the time, `%r` the request, `%s` the status and `%b` the size.
 fn summarise_formats(formats: &[(&str, &str)], nth: u32, sizes: Range<u32>) -> Summary {

@@ -12,7 +12,7 @@ use super::binary::check_line;
 use super::options::{TraceError, TraceOptions};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
-use crate::io::logs::{find_target, find_time_after, read_mention, read_request};
+use crate::io::logs::{SplitLines, find_target, find_time_after, read_mention, read_request};
 use crate::model::cluster::Sample;
 use crate::model::log_summary::{Layer, LayerCounts};
 use crate::util::input::LimitedReader;
@@ -39,7 +39,7 @@ enum Author {
 
 /// A file in which lines have a time and a request.
 pub struct AccessLog<'a> {
-    pub first_request: &'a str,
+    pub first_request: Cow<'a, str>,
     /// The current time, which supplies the year for dates that lack one.
     now: Timestamp,
 }
@@ -55,15 +55,16 @@ struct AuthorLog {
 impl<'a> AccessLog<'a> {
     pub fn find(head: &'a str) -> Option<Self> {
         let now = Timestamp::now();
-        let first_request =
-            head.lines().find(|line| find_request(line, now, Offset::UTC).is_some())?;
+        let mut split_lines = SplitLines::default();
+        let mut lines = head.lines().filter_map(|line| split_lines.join("", line));
+        let first_request = lines.find(|line| find_request(line, now, Offset::UTC).is_some())?;
         Some(Self { first_request, now })
     }
 
     /// Returns true for the formats of web servers and proxies. The lines of all others could also
     /// be the rows of a report.
     pub fn is_unmistakable(&self) -> bool {
-        let line = self.first_request;
+        let line = &*self.first_request;
         if !line.starts_with('{') {
             let is_of_server = read_request(line).is_some_and(|it| it.has_server_format);
             return is_of_server || find_time_after('[', line).is_some();
@@ -85,6 +86,7 @@ impl<'a> AccessLog<'a> {
         let mut logs = BTreeMap::new();
         let mut layers = LayerCounts::default();
         let mut lines = LineCounts::default();
+        let mut split_lines = SplitLines::default();
         let mut bytes = Vec::new();
         while reader.read_until(b'\n', &mut bytes)? > 0 {
             // The strict conversion is several times quicker.
@@ -94,7 +96,9 @@ impl<'a> AccessLog<'a> {
             };
             lines.all += 1;
             check_line(&line, lines.all as u64)?;
-            if let Some((author, at)) = find_request(&line, self.now, Offset::UTC) {
+            if let Some(line) = split_lines.join("", &line)
+                && let Some((author, at)) = find_request(&line, self.now, Offset::UTC)
+            {
                 let log = logs.entry(author).or_insert_with(|| AuthorLog {
                     names_zone: self.names_zone(&line),
                     ..AuthorLog::default()

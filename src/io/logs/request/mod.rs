@@ -15,6 +15,7 @@ use std::net::IpAddr;
 
 use jiff::Timestamp;
 use jiff::tz::Offset;
+pub(super) use record::find as find_record;
 use server::Stamp;
 pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;

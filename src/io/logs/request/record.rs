@@ -75,7 +75,7 @@ impl Field {
 }
 
 /// Returns the record in a line. Docker and Compose write a time or a name before it.
-pub(super) fn find(line: &str) -> Option<&str> {
+pub(in crate::io::logs) fn find(line: &str) -> Option<&str> {
     if line.starts_with('{') {
         return Some(line);
     }
