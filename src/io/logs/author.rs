@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::LogLine;
 use super::request::Request;
-use crate::model::log_summary::{Layer, LineKind};
+use crate::model::log_summary::Layer;
 
 const PROXIES: [&str; 4] = ["nginx", "caddy", "traefik", "haproxy"];
 
@@ -55,12 +55,11 @@ fn split_service(line: &LogLine) -> Option<(&str, &str)> {
 pub(super) fn layer(line: &LogLine, request: &Request) -> Layer {
     match line.short_source() {
         "nginx" if request.has_custom_format => Layer::Proxy,
-        _ if !request.has_server_format => Layer::Application,
+        _ if !request.has_server_format => request.layer,
         name if PROXIES.contains(&name) => Layer::Proxy,
         "apache2" | "httpd" => Layer::Apache,
-        _ if matches!(request.kind, LineKind::Message | LineKind::Call) => Layer::Application,
         _ if is_behind_proxy(line, request) => Layer::Application,
-        _ => Layer::OtherServer,
+        _ => request.layer,
     }
 }
 

@@ -96,6 +96,19 @@ pub static SIZES_AT_END: Formats = Formats::new(&[(
     r#"[05/Dec/2026:04:12:45 +0000] ::1 TLSv1.3 TLS_AES_256_GCM_SHA384 "GET /?q=error HTTP/1.1" 503"#,
 )]);
 
+/// How HTTP clients log their calls to other services.
+pub static CALLS: Formats = Formats::new(&[
+    (
+        r#"\b({method}) "?https?://"#,
+        r#"HTTP Request: GET https://mail.example/send "HTTP/1.1 200 OK""#,
+    ),
+    (
+        r#"\b(https?)://[^\s/"]+:\d+ "{method} /"#,
+        r#"https://mail.example:443 "GET /send HTTP/1.1" 200 5"#,
+    ),
+    (r#"\b(ur[il])="?https?://"#, "url=https://mail.example/send status=200 duration=2ms"),
+]);
+
 /// The methods and targets of requests. Each example has `PUT /cart`.
 pub static TARGETS: Formats = Formats::new(&[
     (r#"\b{method} +\\?"?(?<target>/[^\s"\\]*)"#, r#"| PUT      "/cart""#),

@@ -12,6 +12,8 @@
 //! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and
 //! counted.
 
+#[cfg(test)]
+mod agreement_tests;
 mod author;
 mod caveats;
 mod clients;
@@ -50,9 +52,7 @@ use jiff::Timestamp;
 pub use notice::LogNotice;
 pub(crate) use notices::{Caveat, Notices};
 pub(crate) use remote::SummaryReader;
-pub(crate) use request::{
-    METHODS, abridge_request, find_target, find_time_after, read_mention, read_request,
-};
+pub(crate) use request::{METHODS, abridge_request, find_target, find_time_after, read_request};
 pub use severity::Severity;
 use tokio::sync::mpsc;
 

@@ -21,6 +21,7 @@ use super::severity::is_inside_trace;
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
+use crate::model::log_summary::StatusGuesses;
 use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii};
 use crate::util::zone::split_offset;
 
@@ -66,6 +67,8 @@ pub struct LineParser {
     split_lines: SplitLines,
     /// For each file that has had lines, whether any had a time. A command has the empty path.
     has_times: BTreeMap<String, bool>,
+    /// For each file or program, what its lines have shown about the numbers that may be statuses.
+    guesses: BTreeMap<String, StatusGuesses>,
     /// The log whose older lines the script has left out, until its first line arrives.
     cut_log: Option<String>,
     /// Notices that came up during parsing and have not been taken yet.
@@ -116,6 +119,7 @@ impl LineParser {
             previous: None,
             split_lines: SplitLines::default(),
             has_times: BTreeMap::new(),
+            guesses: BTreeMap::new(),
             cut_log: None,
             notices: Vec::new(),
             cuts: Vec::new(),
@@ -284,7 +288,8 @@ impl LineParser {
         // All output of a service has the same priority, so the text counts as well.
         let mut severity = Severity::of_priority(&field_text(&fields.priority));
         if !is_inside_trace(&message) {
-            severity = severity.max(Severity::of_text(&message));
+            let guesses = self.guesses.entry(program.to_string()).or_default();
+            severity = severity.max(Severity::of_any_format(&message, guesses));
         }
 
         let mut lines = Vec::new();
@@ -325,7 +330,10 @@ impl LineParser {
             Some((_, status)) => Severity::of_stock_line(text, status),
             // Docker and syslog add a time to each line of a trace, so that is left out here.
             None if is_inside_trace(content) => Severity::Info,
-            None => Severity::of_text(text),
+            None => {
+                let log = path.unwrap_or(&self.file).to_owned();
+                Severity::of_any_format(text, self.guesses.entry(log).or_default())
+            }
         };
 
         let content = self.shorten(content);

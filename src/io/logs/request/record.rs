@@ -9,6 +9,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use super::server::{Stamp, parse_exact_time};
 use super::{Request, parse_duration_ms, split_request_line, unnamed};
 use crate::io::logs::time::parse_unix;
+use crate::model::log_summary::Direction;
 
 /// What a field of a record means.
 #[derive(Clone, Copy, PartialEq)]
@@ -92,6 +93,7 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
     // A long line is cut off, and the fields before the cut still count.
     let _ = reader.deserialize(&mut serde_json::Deserializer::from_str(json));
 
+    request.direction = direction_of(&request);
     if request.status.is_none() && request.method.is_some() && request.target.is_some() {
         return unnamed::add_status(request, json);
     }
@@ -101,6 +103,23 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
         0..100 if request.has_server_format => Some(request),
         _ => None,
     }
+}
+
+fn direction_of(request: &Request) -> Direction {
+    if !request.target.as_deref().is_some_and(is_whole_url) {
+        return Direction::Incoming;
+    }
+    // Google's servers log the whole URL, and so does nginx for a visitor who takes it for a proxy.
+    let describes_visitor =
+        request.address.is_some() && (request.agent.is_some() || request.has_server_format);
+    if describes_visitor && request.status.is_some() {
+        return Direction::Incoming;
+    }
+    if request.method.is_some() { Direction::Unclear } else { Direction::Outgoing }
+}
+
+fn is_whole_url(target: &str) -> bool {
+    target.starts_with("http://") || target.starts_with("https://")
 }
 
 /// Looks up what a key means, given the kind of object that contains it.

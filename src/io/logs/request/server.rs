@@ -11,6 +11,7 @@ use super::{
     Request, find_status, find_target, is_level, parse_duration_ms, split_request_line,
     starts_with_level,
 };
+use crate::model::log_summary::LineKind;
 use crate::util::zone::split_offset;
 
 const MONTHS: [&[u8; 3]; 12] = [
@@ -34,7 +35,12 @@ impl Stamp {
 
 pub(super) fn read(line: &str) -> Option<Request<'_>> {
     let (before, stamp, after) = split_at_stamp(line).or_else(|| split_at_iso_time(line))?;
-    let mut request = Request { has_server_format: true, stamp: Some(stamp), ..Request::default() };
+    let mut request = Request {
+        has_server_format: true,
+        kind: LineKind::Access,
+        stamp: Some(stamp),
+        ..Request::default()
+    };
 
     if read_common(after, &mut request).is_some() {
         request.address = find_client(before).map(Cow::from);

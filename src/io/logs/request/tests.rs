@@ -25,6 +25,9 @@ fn each_format_reads_its_example() {
         assert_eq!(read_request(line).unwrap().status, None, "{line}");
         assert_eq!(Severity::of_text(line), Severity::Info, "{line}");
     }
+    for line in CALLS.examples() {
+        assert_eq!(read_request(line).unwrap().direction, Direction::Outgoing, "{line}");
+    }
     for line in TARGETS.examples() {
         assert_eq!(find_target(line), Some(("PUT", "/cart")), "{line}");
     }

@@ -25,6 +25,8 @@ struct Candidate {
     status: u16,
     /// How many of `STATUS_WORDS` its name contains.
     hints: usize,
+    /// Whether its name is a word that says nothing about a status, unlike an abbreviation such as `rc`.
+    is_guess: bool,
 }
 
 /// Completes a record that has a method and a target. Returns `None` for a message without a status,
@@ -32,13 +34,7 @@ struct Candidate {
 pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Request<'a>> {
     let mut fields: Map<String, Value> = serde_json::from_str(json).ok()?;
     let has_text = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
-    request.kind = if request.target.as_deref().is_some_and(is_whole_url) {
-        LineKind::Call
-    } else if has_text {
-        LineKind::Message
-    } else {
-        LineKind::Unnamed
-    };
+    request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
 
     let all_fields = fields.len();
     fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
@@ -58,13 +54,13 @@ pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Req
         candidates.retain(|candidate| candidate.hints > 0);
     }
 
-    request.status = choose(&candidates);
+    let best = choose(&candidates);
+    request.status = best.map(|best| best.status);
+    if !has_text && !candidates.is_empty() && best.is_none_or(|best| best.is_guess) {
+        request.kind = LineKind::Guessed;
+    }
     request.may_be_report = true;
     (request.status.is_some() || !has_text).then_some(request)
-}
-
-fn is_whole_url(target: &str) -> bool {
-    target.starts_with("http://") || target.starts_with("https://")
 }
 
 fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
@@ -89,10 +85,10 @@ fn is_from_visitor(name: &str) -> bool {
 }
 
 /// Returns the status with the best name, unless another one has an equally good name.
-fn choose(candidates: &[Candidate]) -> Option<u16> {
+fn choose(candidates: &[Candidate]) -> Option<&Candidate> {
     let best = candidates.iter().max_by_key(|candidate| candidate.hints)?;
     let has_rival = candidates.iter().any(|it| it.hints == best.hints && it.status != best.status);
-    (!has_rival).then_some(best.status)
+    (!has_rival).then_some(best)
 }
 
 impl Candidate {
@@ -113,7 +109,7 @@ impl Candidate {
             100..600 => hints > 0 || is_standard(status),
             _ => false,
         };
-        is_plausible.then_some(Self { status, hints })
+        is_plausible.then_some(Self { status, hints, is_guess: hints == 0 && name.len() > 2 })
     }
 }
 
