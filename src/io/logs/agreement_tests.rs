@@ -27,6 +27,9 @@ const ENDS: &[&str] = &[
     "[%t] 192.0.2.1 GET %p %s 7 ms",
     "%t INFO GET %p %s 7 ms",
     "%t INFO Completed %s OK in 7ms",
+    r#"{"@timestamp":"%t","http.request.method":"GET","url.original":"%p","http.response.status_code":%s}"#,
+    r#"{"time":"%t","method":"GET","requestPath":"%p","statusCode":%s}"#,
+    r#"{"timestamp":"%t","fields":{"message":"done","status":%s},"span":{"method":"GET","uri":"%p"}}"#,
 ];
 
 /// The lines with which a request can start. `%u` is the ID of a user.

@@ -2,11 +2,12 @@
 //! [`read_request`] what a line is, and the last two then let `choose_requests` compare the lines.
 //!
 //! Web servers write millions of lines, so `server` and `record` read their text and their JSON
-//! without patterns. `unnamed` finds a status in JSON that `record` has no name for. All other lines
-//! are tried with the tables in `formats`.
+//! without patterns. In JSON, `target` finds the method and the path by their values, and `unnamed` a
+//! status that `record` has no name for. All other lines are tried with the tables in `formats`.
 
 mod record;
 mod server;
+mod target;
 #[cfg(test)]
 mod tests;
 mod unnamed;

@@ -7,8 +7,6 @@ use serde_json::{Map, Value};
 use super::{Request, find_status};
 use crate::model::log_summary::LineKind;
 
-const MESSAGE_KEYS: [&str; 5] = ["msg", "message", "event", "@m", "@mt"];
-
 /// A status in these fields is that of a failed call, which the request may have survived.
 const ERROR_KEYS: [&str; 3] = ["err", "error", "exception"];
 
@@ -29,24 +27,23 @@ struct Candidate {
     is_guess: bool,
 }
 
-/// Completes a record that has a method and a target. Returns `None` for a message without a status,
-/// which only mentions its request.
-pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Request<'a>> {
+/// Looks for the status of a record that has a method and a target. Returns `None` if the JSON is invalid.
+pub(super) fn add_status(request: &mut Request, json: &str, has_error: bool) -> Option<()> {
+    // Building the document is slow, so it is the last resort.
+    if !has_error && let Some(status) = find_status(json) {
+        request.status = Some(status);
+        return Some(());
+    }
     let mut fields: Map<String, Value> = serde_json::from_str(json).ok()?;
-    let has_text = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
-    request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
-
-    let all_fields = fields.len();
-    fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
-    request.status = if fields.len() == all_fields {
-        find_status(json)
-    } else {
-        find_status(&serde_json::to_string(&fields).ok()?)
-    };
-    if request.status.is_some() {
-        return Some(request);
+    if has_error {
+        fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
+        request.status = find_status(&serde_json::to_string(&fields).ok()?);
+        if request.status.is_some() {
+            return Some(());
+        }
     }
 
+    let has_text = request.kind == LineKind::Message;
     let mut candidates = Vec::new();
     collect_candidates(&fields, &mut candidates);
     if has_text {
@@ -60,7 +57,7 @@ pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Req
         request.kind = LineKind::Guessed;
     }
     request.may_be_report = true;
-    (request.status.is_some() || !has_text).then_some(request)
+    Some(())
 }
 
 fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
@@ -79,7 +76,7 @@ fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidat
 }
 
 /// Recognises an object in which visitors can put any name and any number.
-fn is_from_visitor(name: &str) -> bool {
+pub(super) fn is_from_visitor(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["header", "query", "param", "body"].iter().any(|word| name.contains(word))
 }
