@@ -82,8 +82,12 @@ impl Digest {
             self.notices.add(Arc::clone(origin), notice.clone());
         }
 
+        let mut previous = None;
         for ParsedLine { line, facts } in &batch.lines {
-            self.tally.add_droplet(line.origin.id, &line.origin.name);
+            if previous != Some(line.origin.id) {
+                previous = Some(line.origin.id);
+                self.tally.add_droplet(line.origin.id, &line.origin.name);
+            }
             self.tally.add(line.origin.id, line.at, split_log(line).0, facts);
         }
     }
