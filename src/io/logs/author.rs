@@ -22,12 +22,11 @@ pub(super) fn split_log(line: &LogLine) -> (&str, &str) {
 }
 
 fn split_service(line: &LogLine) -> Option<(&str, &str)> {
+    let [b'a'..=b'z', ..] = line.text.as_bytes() else { return None };
     let (container, rest) = line.text.split_once(' ')?;
     let rest = rest.trim_start().strip_prefix("| ")?;
     let is_in_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
-    if !container.starts_with(|c: char| c.is_ascii_lowercase())
-        || !container.chars().all(is_in_name)
-    {
+    if !container.chars().all(is_in_name) {
         return None;
     }
 

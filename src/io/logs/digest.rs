@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::author::split_log;
-use super::facts::{LineRules, read_facts};
+use super::facts::{AgentNames, LineRules, read_facts};
 use super::notices::Notices;
 use super::{LogBatch, LogLine, LogNotice, LogOrigin};
 use crate::model::cluster::{DropletId, Health, Observation, Responses};
@@ -46,7 +46,8 @@ impl ParsedBatch {
         });
 
         let count = lines.len().div_ceil(MAX_LINES).max(1);
-        let parse = move |line| ParsedLine { facts: read_facts(&line, &rules), line };
+        let mut agents = AgentNames::default();
+        let parse = move |line| ParsedLine { facts: read_facts(&line, &rules, &mut agents), line };
         let mut lines = lines.into_iter().map(parse);
         (0..count).map(move |_| Self {
             lines: lines.by_ref().take(MAX_LINES).collect(),

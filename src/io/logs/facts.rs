@@ -1,5 +1,6 @@
 //! Finds what the summary needs in a line: its request, or its error message.
 
+use std::collections::HashMap;
 use std::hash::Hasher;
 
 use fnv::FnvHasher;
@@ -44,7 +45,27 @@ impl LineRules {
     }
 }
 
-pub(super) fn read_facts(line: &LogLine, rules: &LineRules) -> LineFacts {
+/// The folded names of the agents in a batch of lines. Folding is slow, and visitors share few agents.
+#[derive(Default)]
+pub(super) struct AgentNames(HashMap<String, String>);
+
+impl AgentNames {
+    /// The most agents that are remembered, because a scanner can invent one for each request.
+    const MAX: usize = 1000;
+
+    fn fold(&mut self, agent: &str) -> String {
+        if let Some(name) = self.0.get(agent) {
+            return name.clone();
+        }
+        let name = fold::agent(agent);
+        if self.0.len() < Self::MAX {
+            self.0.insert(agent.to_owned(), name.clone());
+        }
+        name
+    }
+}
+
+pub(super) fn read_facts(line: &LogLine, rules: &LineRules, agents: &mut AgentNames) -> LineFacts {
     if rules.hides_logins && SSH_SERVER.contains(&&*line.source) {
         return LineFacts::default();
     }
@@ -55,7 +76,7 @@ pub(super) fn read_facts(line: &LogLine, rules: &LineRules) -> LineFacts {
         return if is_error { message() } else { LineFacts::default() };
     };
 
-    let agent = request.agent.as_deref().map(fold::agent);
+    let agent = request.agent.as_deref().map(|agent| agents.fold(agent));
     let sender = rules.balancer.sender(&request, agent.as_deref());
     if sender == Sender::HealthCheck {
         return LineFacts::default();
@@ -198,7 +219,7 @@ mod tests {
         };
         let address = "192.0.2.9".parse().ok();
         let balancer = BalancerTraits { check_path: Some(check_path.to_owned()), address };
-        read_facts(&line, &LineRules { balancer, hides_logins: true })
+        read_facts(&line, &LineRules { balancer, hides_logins: true }, &mut AgentNames::default())
     }
 
     fn access(path: &str, end: &str) -> String {

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
 
+use memchr::memchr3;
 use regex::bytes::{Captures, Regex, RegexBuilder};
 
 /// Time stamps. Each example means 5 December 2026, 04:12:45.
@@ -223,7 +224,7 @@ fn compile(pattern: &str) -> Regex {
 /// Removes colour codes, also as JSON and rsyslog write them.
 pub fn without_colors(text: &str) -> Cow<'_, str> {
     static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b|#033)\[[\d;:]*m"));
-    if !text.contains('\x1b') && !text.contains('\\') && !text.contains('#') {
+    if memchr3(0x1b, b'\\', b'#', text.as_bytes()).is_none() {
         return text.into();
     }
     match COLOR.replace_all(text.as_bytes(), b"") {

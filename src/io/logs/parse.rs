@@ -22,7 +22,7 @@ use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
 use crate::model::log_summary::StatusGuesses;
-use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii};
+use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii, split_at_byte};
 use crate::util::zone::split_offset;
 
 /// How long after a line with a time stamp further lines can continue it, as in a stack trace.
@@ -138,7 +138,9 @@ impl LineParser {
 
     /// Returns the lines in one line of output: a message in the journal can have several.
     pub fn parse(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
-        if let Some((word, value)) = text.strip_prefix(MARK).and_then(|rest| rest.split_once(' ')) {
+        if let Some(rest) = text.strip_prefix(MARK)
+            && let Some((word, value)) = split_at_byte(rest, b' ')
+        {
             return self.parse_mark(word, value);
         }
         // Sampled lines are not shown. The last one with a time reveals the file's time zone.
@@ -224,9 +226,9 @@ impl LineParser {
 
     /// Parses a line of a web server's log, which starts with a path such as `nginx/error.log`.
     fn parse_web_line(&mut self, path_and_text: &str) -> Option<LogLine> {
-        let (path, text) = path_and_text.split_once('\t')?;
-        // `grep` adds the colon.
-        let text = text.strip_prefix(':')?;
+        let (path, text) = split_at_byte(path_and_text, b'\t')?;
+        // `grep` adds a colon.
+        let text = text.get(1..)?;
         let line = self.parse_part(Some(path), text)?;
 
         // The script can start in the middle of an old entry, whose rest would look new.

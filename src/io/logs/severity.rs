@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use memchr::memchr2_iter;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -83,9 +84,11 @@ pub(super) fn is_inside_trace(text: &str) -> bool {
 
 /// Returns false if the fields that follow the status in an access log cannot have a level.
 fn may_state_level(text: &str) -> bool {
-    let is_level_key =
-        |before: &str| ["level", "lvl", "severity", "at"].iter().any(|key| before.ends_with(key));
-    text.contains('{') || text.split('=').any(is_level_key)
+    let bytes = text.as_bytes();
+    memchr2_iter(b'{', b'=', bytes).any(|at| {
+        let is_level_key = |key: &&str| text[..at].ends_with(key);
+        bytes[at] == b'{' || ["level", "lvl", "severity", "at"].iter().any(is_level_key)
+    })
 }
 
 /// Recognises a record of Nextcloud by its fields. Inside a wrapper, their quotes are escaped.

@@ -28,6 +28,7 @@ use super::formats::{
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
 use crate::model::log_summary::{Direction, Layer, LineKind, Outcome, RequestFacts};
+use crate::util::text::split_at_byte;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
@@ -263,11 +264,11 @@ fn parse_duration_ms(text: &str) -> Option<f64> {
 /// Returns the method and the target of `GET /cart HTTP/1.1`.
 fn split_request_line(text: &str) -> Option<(&str, &str)> {
     let (method, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_uppercase).count());
-    let rest = rest.strip_prefix(' ')?;
-    if method.is_empty() {
+    if method.is_empty() || rest.as_bytes().first() != Some(&b' ') {
         return None;
     }
-    Some((method, rest.split_once(' ').map_or(rest, |(target, _)| target)))
+    let rest = &rest[1..];
+    Some((method, split_at_byte(rest, b' ').map_or(rest, |(target, _)| target)))
 }
 
 impl Request<'_> {

@@ -85,11 +85,10 @@ impl Field {
 
 /// Returns the record in a line. Docker and Compose write a time or a name before it.
 pub(in crate::io::logs) fn find(line: &str) -> Option<&str> {
-    if line.starts_with('{') {
-        return Some(line);
-    }
-    if !line.ends_with('}') {
-        return None;
+    match line.as_bytes() {
+        [b'{', ..] => return Some(line),
+        [.., b'}'] => {}
+        _ => return None,
     }
     let (before, record) = line.split_at(line.find("{\"")?);
     (!before.contains('"')).then_some(record)
