@@ -15,7 +15,7 @@ use super::docker::SplitLines;
 use super::formats::without_colors;
 use super::long_line::{self, LongLine, MAX_LINE_CHARS};
 use super::past::Cut;
-use super::request::{find_time_after, read_request, read_stock_line};
+use super::request::{find_time_after, read_request, read_stock_line, read_timed_record};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
 use super::time::split_time;
@@ -317,9 +317,10 @@ impl LineParser {
 
         // Most lines are a web server's, so one reading gives both their time and their severity.
         let stock = read_stock_line(text);
-        let stamp = match stock {
-            Some((at, _)) => Some((at, text)),
-            None => split_time(text, now, zone).or_else(|| Some((request_time(text)?, text))),
+        let record = if stock.is_none() { read_timed_record(text) } else { None };
+        let stamp = match (stock, &record) {
+            (Some((at, _)), _) | (_, &Some((at, _))) => Some((at, text)),
+            _ => split_time(text, now, zone).or_else(|| Some((request_time(text)?, text))),
         };
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
@@ -331,10 +332,14 @@ impl LineParser {
         let severity = match stock {
             Some((_, status)) => Severity::of_stock_line(text, status),
             // Docker and syslog add a time to each line of a trace, so that is left out here.
-            None if is_inside_trace(content) => Severity::Info,
+            None if record.is_none() && is_inside_trace(content) => Severity::Info,
             None => {
-                let log = path.unwrap_or(&self.file).to_owned();
-                Severity::of_any_format(text, self.guesses.entry(log).or_default())
+                let guesses =
+                    self.guesses.entry(path.unwrap_or(&self.file).to_owned()).or_default();
+                match &record {
+                    Some((_, Some(request))) => Severity::of_request(request, text, guesses),
+                    _ => Severity::of_any_format(text, guesses),
+                }
             }
         };
 

@@ -184,6 +184,17 @@ impl Severity {
         Self::of_words(before_request.get(..status_start).unwrap_or(before_request))
     }
 
+    /// Converts the level of a record. Returns `None` for a digit, whose meaning depends on the program.
+    pub(super) fn of_field(level: &str) -> Option<Self> {
+        if matches!(level, "info" | "INFO" | "30") {
+            return Some(Self::Info);
+        }
+        let mut names = LEVEL_NAMES.iter().flat_map(|names| names.split('|'));
+        let is_known = names.any(|name| name.eq_ignore_ascii_case(level))
+            || level.parse::<u16>().is_ok_and(|number| number >= 10);
+        is_known.then(|| Self::of_level(level))
+    }
+
     /// Converts a name, a letter, or a number of syslog, pino or Monolog.
     fn of_level(level: &str) -> Self {
         let [_, warning_names, error_names] = LEVEL_NAMES;

@@ -14,9 +14,11 @@ mod unnamed;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 
 use jiff::Timestamp;
 use jiff::tz::Offset;
+use memchr::memmem::Finder;
 pub(super) use record::find as find_record;
 use server::Stamp;
 pub(crate) use server::find_time_after;
@@ -32,6 +34,9 @@ use crate::util::text::split_at_byte;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
+/// How the names of Caddy's loggers for requests start.
+const CADDY_LOGGER: &str = "\"http.";
+
 /// The name of the logger with which Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
 
@@ -39,7 +44,7 @@ const CADDY_ERROR: &str = "\"http.log.error";
 const CADDY_ACCESS: &str = "http.log.access";
 
 /// Marks the lines in which Caddy logs its own calls to the application, such as health checks.
-const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
+const CADDY_HANDLER: &str = "\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
@@ -91,6 +96,16 @@ pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
     }
 }
 
+/// Returns the time of a line that is a record in JSON, and the request in its own fields. One reading for
+/// both is several times quicker than the patterns. Returns `None` if the time has an unusual name or format.
+pub(super) fn read_timed_record(line: &str) -> Option<(Timestamp, Option<Request<'_>>)> {
+    if !line.starts_with('{') || is_message_of_caddy(line) {
+        return None;
+    }
+    let (Some(Stamp::Exact(at)), request) = record::read_with_time(line) else { return None };
+    Some((at, request.map(|request| request.classify(line))))
+}
+
 fn read_text(line: &str) -> Option<Request<'_>> {
     match read_by_patterns(line) {
         Some(request) => Some(request.classify(line)),
@@ -135,7 +150,12 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
 }
 
 fn is_message_of_caddy(json: &str) -> bool {
-    json.contains(CADDY_ERROR) || json.contains(CADDY_HANDLER)
+    static LOGGER: LazyLock<Finder> = LazyLock::new(|| Finder::new(CADDY_LOGGER));
+    let starts_with = |start: usize, name: &str| json[start..].starts_with(name);
+    LOGGER.find_iter(json.as_bytes()).any(|start| {
+        starts_with(start, CADDY_ERROR)
+            || (starts_with(start, CADDY_HANDLER) && json[..start].ends_with("\"logger\":"))
+    })
 }
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {
@@ -274,6 +294,10 @@ fn split_request_line(text: &str) -> Option<(&str, &str)> {
 impl Request<'_> {
     /// Completes what the fields alone do not say.
     fn classify(mut self, line: &str) -> Self {
+        // A level before a record takes precedence over the one in it.
+        if self.level.is_some() && !line.starts_with('{') {
+            self.level = None;
+        }
         if self.status.is_none() && ends_with_number(line) && !ends_with_size(line) {
             self.kind = LineKind::Guessed;
         }

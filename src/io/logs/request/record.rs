@@ -9,6 +9,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use super::server::{Stamp, parse_exact_time};
 use super::target::{TargetSearch, is_whole_url};
 use super::{Request, parse_duration_ms, split_request_line, unnamed};
+use crate::io::logs::Severity;
 use crate::io::logs::time::parse_unix;
 use crate::model::log_summary::{Direction, LineKind};
 
@@ -23,6 +24,7 @@ enum Field {
     Request,
     Headers,
     Time,
+    Level,
     Message,
     /// An error, whose fields are those of a failed call that the request may have survived.
     Error,
@@ -49,6 +51,12 @@ impl Field {
             "msg" | "message" | "@m" | "@mt" if parent != Self::Headers => Self::Message,
             "event" if parent == Self::Root => Self::Message,
             "err" | "error" | "exception" => Self::Error,
+            "level" | "Level" | "log.level" | "levelname" | "level_name" | "lvl" | "severity"
+            | "@l"
+                if parent != Self::Headers =>
+            {
+                Self::Level
+            }
             _ if matches!(parent, Self::Other | Self::Nested | Self::Message) => Self::Nested,
             "User-Agent" | "user-agent" | "user_agent" | "userAgent" | "http_user_agent"
             | "request_User-Agent" | "agent" | "ua" => Self::Agent,
@@ -95,12 +103,25 @@ pub(in crate::io::logs) fn find(line: &str) -> Option<&str> {
 }
 
 pub(super) fn read(json: &str) -> Option<Request<'_>> {
+    complete(visit(json), json)
+}
+
+/// Returns the time of any record, and its request if it has one.
+pub(super) fn read_with_time(json: &str) -> (Option<Stamp>, Option<Request<'_>>) {
+    let record = visit(json);
+    (record.request.stamp, complete(record, json))
+}
+
+fn visit(json: &str) -> Record<'_> {
     let mut record = Record::default();
     let reader = ValueReader { field: Field::Root, name: "", record: &mut record };
     // A long line is cut off, and the fields before the cut still count.
     let _ = reader.deserialize(&mut serde_json::Deserializer::from_str(json));
+    record
+}
 
-    let Record { mut request, search, has_text, has_error } = record;
+fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
+    let Record { mut request, search, has_text, has_error, has_level } = record;
     let is_method_named = request.method.is_some() || search.is_method_named();
     if request.target.is_none() {
         (request.method, request.target) = search.finish();
@@ -111,8 +132,14 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
         request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
         unnamed::add_status(&mut request, json, has_error)?;
         // A message without a status only mentions its request.
-        let is_request = request.status.is_some() || (is_method_named && !has_text);
-        return is_request.then_some(request);
+        if request.status.is_none() {
+            return (is_method_named && !has_text).then_some(request);
+        }
+    }
+
+    // Without a message, no text can state a level either. That saves the search for one.
+    if !has_level && !has_text {
+        request.level = Some(Severity::Info);
     }
     match request.status? {
         100..600 => Some(request),
@@ -142,6 +169,7 @@ struct Record<'a> {
     search: TargetSearch<'a>,
     has_text: bool,
     has_error: bool,
+    has_level: bool,
 }
 
 /// Reads a key, and only copies it if it has escapes.
@@ -194,6 +222,7 @@ impl<'a> ValueReader<'_, 'a> {
                 let at = parse_exact_time(&text).or_else(|| parse_unix(&text));
                 request.stamp = at.map(Stamp::Exact);
             }
+            Field::Level if request.level.is_none() => request.level = Severity::of_field(&text),
             Field::Other => {
                 let is_target = search.add(self.name, text, false);
                 request.has_server_format |= is_target && SERVER_TARGETS.contains(&self.name);
@@ -213,7 +242,7 @@ impl<'a> ValueReader<'_, 'a> {
 
     fn set_number(self, number: f64) {
         let unit_ms = match self.field {
-            Field::Time => return self.set_text(number.to_string().into()),
+            Field::Time | Field::Level => return self.set_text(number.to_string().into()),
             Field::Duration(unit_ms) => unit_ms,
             Field::PlainDuration if self.record.request.has_server_format => 1e3,
             Field::PlainDuration => 1.0,
@@ -257,6 +286,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
                 continue;
             };
             self.record.has_text |= field == Field::Message;
+            self.record.has_level |= field == Field::Level;
             self.record.has_error |= field == Field::Error;
             fields.next_value_seed(ValueReader { field, name: &name, record: self.record })?;
         }
