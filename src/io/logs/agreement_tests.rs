@@ -162,6 +162,13 @@ fn a_request_may_name_the_call_that_has_made_it_fail() {
 }
 
 #[test]
+fn an_answer_without_a_path_only_counts_if_no_request_has_one() {
+    let answer = r#"{"time":"%t","level":"%l","msg":"answered","status":%c,"duration_ms":7}"#;
+    expect(&[answer, answer, ENDS[0]], false, Some(3));
+    expect(&[STARTS[0], &answer.replace("%c", "%s").replace("%l", "info")], false, Some(3));
+}
+
+#[test]
 fn a_log_can_mix_json_and_text() {
     expect(&[STARTS[2], OTHERS[4], ENDS[0]], false, Some(3));
 }

@@ -82,6 +82,7 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
     }
     for log in by_log.values_mut() {
         forget_wrong_guesses(log);
+        remove_answers(log);
         remove_starts(log);
         remove_repeats(log);
         remove_messages(log);
@@ -192,6 +193,18 @@ fn forget_statuses(log: &mut LineGroups, is_affected: impl Fn(LineGroup) -> bool
     }
 }
 
+/// Removes the answers to an application's calls, if its log has the requests with their paths. A few lines
+/// with a path could be warnings instead.
+fn remove_answers(log: &mut LineGroups) {
+    const MAX_CALLS_PER_REQUEST: usize = 4;
+
+    let answers = sum(log, |group, _| group.kind == LineKind::Answer);
+    let others = sum(log, |group, _| group.kind != LineKind::Answer);
+    if others.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
+        log.retain(|group, _| group.kind != LineKind::Answer);
+    }
+}
+
 /// Removes the lines that an application writes for a request before it knows the status.
 fn remove_starts(log: &mut LineGroups) {
     let is_start =
@@ -260,7 +273,8 @@ impl RecordKinds {
 /// Removes the further lines with a status that an application writes for a request.
 fn remove_messages(log: &mut LineGroups) {
     let is_named = |group: LineGroup| {
-        matches!(group.kind, LineKind::Access | LineKind::Named) || group.has_odd_number()
+        matches!(group.kind, LineKind::Access | LineKind::Named | LineKind::Answer)
+            || group.has_odd_number()
     };
     let is_message = |group: LineGroup| {
         group.kind == LineKind::Message || group.direction != Direction::Incoming

@@ -97,6 +97,8 @@ pub enum LineKind {
     /// A text in another known format, or a record with a known name for its status.
     #[default]
     Named,
+    /// Such a record with a duration, but with neither a method nor a path.
+    Answer,
     /// Any other record, such as that of Envoy.
     Unnamed,
     /// Such a record with a text, as applications write it.

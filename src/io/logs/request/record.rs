@@ -127,6 +127,10 @@ fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
         (request.method, request.target) = search.finish();
     }
     request.direction = direction_of(&request);
+    // Fastify ends its requests with a record that only has the response, under this name.
+    if request.method.is_none() && request.target.is_none() && !json.contains(r#""res":"#) {
+        request.kind = LineKind::Answer;
+    }
 
     if request.status.is_none() && request.method.is_some() && request.target.is_some() {
         request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
