@@ -12,8 +12,6 @@
 //! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and
 //! counted.
 
-#[cfg(test)]
-mod agreement_tests;
 mod author;
 mod caveats;
 mod clients;
@@ -35,7 +33,7 @@ mod script;
 mod severity;
 mod stream;
 #[cfg(test)]
-mod summary_tests;
+pub(crate) mod summary_tests;
 mod time;
 
 use std::collections::BTreeSet;

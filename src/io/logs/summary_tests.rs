@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use proptest::prelude::*;
 
 use super::parse::{LineParser, Purpose};
-use super::{Digest, LineRules, LogBatch, LogLine, LogOrigin, ParsedBatch};
+use super::{Digest, LineRules, LogBatch, LogLine, LogOrigin, ParsedBatch, Severity};
 use crate::model::cluster::{Droplet, LogSource};
 use crate::model::log_summary::{Expected, Summary, Suspect, Topic};
 
@@ -111,14 +111,20 @@ fn output(setup: &Setup, seed: u64, droplet: u64, fault: Option<u16>) -> String 
     output
 }
 
-pub(super) fn parse(source: &LogSource, id: u64, purpose: Purpose, output: &str) -> Vec<LogLine> {
+fn parse(source: &LogSource, id: u64, purpose: Purpose, output: &str) -> Vec<LogLine> {
     let origin = LogOrigin::new(&Droplet::example(id, &format!("web{id}")));
     let mut parser = LineParser::new(source.clone(), origin, "200 +0000 0").unwrap();
     parser.purpose = purpose;
     output.lines().flat_map(|text| parser.parse(text).unwrap()).collect()
 }
 
-pub(super) fn summarise(source: &LogSource, outputs: impl IntoIterator<Item = String>) -> Summary {
+/// Returns how many lines `logs` shows as errors.
+pub(crate) fn count_errors(source: &LogSource, output: &str) -> usize {
+    let lines = parse(source, 1, Purpose::Lines, output);
+    lines.iter().filter(|line| line.severity == Severity::Error).count()
+}
+
+pub(crate) fn summarise(source: &LogSource, outputs: impl IntoIterator<Item = String>) -> Summary {
     let mut batch = LogBatch::default();
     for (id, output) in (1..).zip(outputs) {
         batch.lines.extend(parse(source, id, Purpose::Summary, &output));
@@ -253,7 +259,7 @@ fn an_exception_of_rails_is_the_only_row_of_its_entry() {
 }
 
 /// Returns the records that Docker's JSON file has for a line.
-pub(super) fn docker_records(line: &str, at: Timestamp) -> String {
+pub(crate) fn docker_records(line: &str, at: Timestamp) -> String {
     let mut records = String::new();
     for part in format!("{line}\n").as_bytes().chunks(16 * 1024) {
         let log = String::from_utf8_lossy(part);

@@ -7,6 +7,8 @@
 //! request. What remains ambiguous is an error that names the option to pass.
 
 mod access_log;
+#[cfg(test)]
+mod agreement_tests;
 mod binary;
 mod calendar;
 mod date;

@@ -7,10 +7,8 @@ use jiff::Timestamp;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::Severity;
-use super::parse::Purpose;
-use super::summary_tests::{docker_records, parse, summarise};
-use crate::io::trace::{self, TraceOptions};
+use super::{TraceOptions, read};
+use crate::io::logs::summary_tests::{count_errors, docker_records, summarise};
 use crate::model::cluster::LogSource;
 
 const REQUESTS: usize = 30;
@@ -94,9 +92,8 @@ struct Figures {
 impl Figures {
     fn of(log: &str) -> Self {
         let source = LogSource::Command(String::new());
-        let lines = parse(&source, 1, Purpose::Lines, log);
         let total = summarise(&source, [log.to_owned()]).total;
-        let requests_in_backtest = match trace::read(log.as_bytes(), &TraceOptions::default()) {
+        let requests_in_backtest = match read(log.as_bytes(), &TraceOptions::default()) {
             Ok((trace, _)) => {
                 let rates: f64 = trace.samples.iter().map(|sample| sample.value).sum();
                 format!("{:.0}", rates * trace.step.as_secs_f64())
@@ -104,7 +101,7 @@ impl Figures {
             Err(error) => error.to_string(),
         };
         Self {
-            errors_in_logs: lines.iter().filter(|line| line.severity == Severity::Error).count(),
+            errors_in_logs: count_errors(&source, log),
             requests_in_summary: total.requests,
             failures_in_summary: (total.with_status > 0).then_some(total.failed),
             requests_in_backtest,
