@@ -166,6 +166,14 @@ fn an_answer_without_a_path_only_counts_if_no_request_has_one() {
 }
 
 #[test]
+fn a_request_that_was_refused_can_have_the_level_of_an_error() {
+    let log = log_of(&["%t %s 7 ms"], 10, false, 1)
+        .replace(" 200 ", " INFO GET /cart 200 ")
+        .replace(" 502 ", " ERROR GET /cart 404 ");
+    assert_eq!(Figures::of(&log), Figures { errors_in_logs: 3, ..Figures::with_failures(Some(0)) });
+}
+
+#[test]
 fn a_log_can_mix_json_and_text() {
     expect(&[STARTS[2], OTHERS[4], ENDS[0]], false, Some(3));
 }

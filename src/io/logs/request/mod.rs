@@ -319,7 +319,10 @@ impl Request<'_> {
         if self.target.is_none() && self.duration_ms.is_none() {
             return false;
         }
-        self.outcome() == Outcome::Failed
+        // Some applications log every request with a status of 400 or more as an error.
+        let is_complete = self.target.is_some() && self.duration_ms.is_some();
+        is_complete
+            || self.outcome() == Outcome::Failed
             || self.level.unwrap_or_else(|| Severity::of_words_before(self, line))
                 != Severity::Error
     }
