@@ -228,8 +228,8 @@ async fn a_stopped_series_says_where_each_suspect_is() {
         };
         let ((end, _), ()) = tokio::join!(bench.update(2, 0), act);
         let ending = format!(
-            "after web001, web002 returned. web001 was {place}. web002 still gets requests. To take \
-             it out, run `dropscale detach {}`",
+            "after web001, web002 returned. web001 was {place}. web002 still gets requests. If it \
+             is the cause, take it out: run `dropscale detach {}`",
             bench.id_of("web002")
         );
         assert!(reason(&end).ends_with(&ending), "{end:?}");
