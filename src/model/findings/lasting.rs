@@ -92,8 +92,10 @@ mod tests {
         let errors = FindingKind::ServerErrors { percent: 9.0, released: Some(version()) };
 
         let kinds = of_releases.map(FindingKind::Release);
-        for kind in kinds.into_iter().chain([errors, FindingKind::Outdated]) {
-            let finding = Finding::for_cluster(kind);
+        let findings = kinds.into_iter().chain([errors]).map(Finding::for_cluster);
+        let outdated =
+            Finding { command: Some(command()), ..Finding::for_cluster(FindingKind::Outdated) };
+        for finding in findings.chain([outdated]) {
             assert!(finding.text().plain().contains("`dropscale "), "{finding:?}");
             let lasting = finding.lasting_text().plain();
             let commands: Vec<&str> = lasting.split('`').skip(1).step_by(2).collect();
