@@ -124,7 +124,8 @@ impl When {
 /// Parses a duration, a date or a time of day, which are all forms but `Words`.
 fn parse_form(text: &str, purpose: TimeUse) -> Option<Form> {
     if purpose == TimeUse::Since
-        && let Some(duration) = text.strip_suffix(" ago")
+        && let Some((duration, last_word)) = text.rsplit_once(' ')
+        && last_word.eq_ignore_ascii_case("ago")
     {
         return parse_duration(duration).ok().map(Form::After);
     }
@@ -674,6 +675,7 @@ mod tests {
         }
         assert!(resolve("tomorrow", TimeUse::Since).unwrap_err().contains("future"));
         assert!(resolve("1.5d", TimeUse::Since).unwrap_err().contains("fraction"));
+        assert_eq!(resolve("2 Hours Ago", TimeUse::Since).as_deref(), Ok("26-11-26 11:00"));
         assert!(resolve("6pm IST", TimeUse::Until).unwrap_err().contains("several zones"));
         assert!(resolve("01/12/2026", TimeUse::Until).unwrap_err().contains("year first"));
     }
