@@ -26,6 +26,7 @@ fn request(target: &str, status: u16) -> LineFacts {
             is_in_error_message: false,
             may_be_check: false,
             kind: LineKind::Named,
+            direction: Direction::Incoming,
             is_forwarded: false,
             path_hash: 0,
         }),

@@ -1,0 +1,215 @@
+//! `logs`, its summary and `backtest` find the same requests in a log.
+
+use std::fmt::Write as _;
+
+use fastrand::Rng;
+use jiff::Timestamp;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::{TraceOptions, read};
+use crate::io::logs::summary_tests::{count_errors, docker_records, summarise};
+use crate::model::cluster::LogSource;
+
+const REQUESTS: usize = 30;
+
+/// The lines with which a request ends. `%t` is the time, `%p` the path, `%s` the status, and `%x` a stack
+/// trace if the request has failed.
+const ENDS: &[&str] = &[
+    r#"{"time":"%t","method":"GET","path":"%p","status":%s}"#,
+    r#"{"time":"%t","stack":"%x","method":"GET","path":"%p","status":%s,"msg":"done"}"#,
+    r#"{"time":"%t","method":"GET","path":"%p","response_code":%s}"#,
+    r#"{"time":"%t","level":30,"req":{"method":"GET","url":"%p"},"res":{"statusCode":%s}}"#,
+    r#"{"time":"%t","level":30,"res":{"statusCode":%s},"responseTime":7,"msg":"done"}"#,
+    r#"192.0.2.1 - - [%t] "GET %p HTTP/1.1" %s 512"#,
+    "[%t] 192.0.2.1 GET %p %s 7 ms",
+    "%t INFO GET %p %s 7 ms",
+    "%t INFO Completed %s OK in 7ms",
+    r#"{"@timestamp":"%t","http.request.method":"GET","url.original":"%p","http.response.status_code":%s}"#,
+    r#"{"time":"%t","method":"GET","requestPath":"%p","statusCode":%s}"#,
+    r#"{"timestamp":"%t","fields":{"message":"done","status":%s},"span":{"method":"GET","uri":"%p"}}"#,
+];
+
+/// The lines with which a request can start. `%u` is the ID of a user.
+const STARTS: &[&str] = &[
+    r#"{"time":"%t","method":"GET","path":"%p","action":"start"}"#,
+    r#"{"time":"%t","method":"GET","path":"%p","user":%u}"#,
+    r#"{"time":"%t","level":30,"req":{"method":"GET","url":"%p"},"msg":"arrived"}"#,
+    "[%t] 192.0.2.1 GET %p started",
+    "%t INFO GET %p",
+];
+
+/// What an application logs in between. `%c` is the status of a call, and `%l` the level that fits it.
+const OTHERS: &[&str] = &[
+    r#"{"time":"%t","level":"%l","url":"https://mail.example/send","status_code":%c}"#,
+    r#"{"time":"%t","level":"%l","method":"POST","url":"https://mail.example/send","status":%c}"#,
+    r#"{"time":"%t","level":"%l","method":"POST","uri":"https://mail.example/a","response_code":%c}"#,
+    r#"{"time":"%t","level":"%l","msg":"job done","status":%c}"#,
+    r#"%t [%l] HTTP Request: GET https://mail.example/send "HTTP/1.1 %c OK""#,
+    r#"%t [%l] https://mail.example:443 "GET /send HTTP/1.1" %c 5"#,
+    "%t INFO cache miss",
+];
+
+/// Returns a log with these lines for each request, of which every `nth` fails.
+fn log_of(formats: &[&str], nth: usize, is_in_docker: bool, seed: u64) -> String {
+    let mut rng = Rng::with_seed(seed);
+    let mut log = String::new();
+    for (second, number) in (0..).zip(1..=REQUESTS) {
+        let at = Timestamp::from_second(second).unwrap();
+        let has_failed = number.is_multiple_of(nth);
+        let path = rng.choice(["/", "/cart", "/items/7"]).unwrap();
+        let frames = if has_failed { 620 } else { 0 };
+        for format in formats {
+            let (level, status) = rng.choice([("info", "200"), ("warn", "503")]).unwrap();
+            let line = format
+                .replace("%t", &at.to_string())
+                .replace("%p", path)
+                .replace("%s", if has_failed { "502" } else { "200" })
+                .replace("%u", &rng.u32(400..600).to_string())
+                .replace("%c", status)
+                .replace("%l", level)
+                .replace("%x", &r"    at Cart.add (/app/cart.js:7)\n".repeat(frames));
+            if is_in_docker {
+                log += &docker_records(&line, at);
+            } else {
+                writeln!(log, "{line}").unwrap();
+            }
+        }
+    }
+    log
+}
+
+/// What the three commands find in a log.
+#[derive(Debug, PartialEq)]
+struct Figures {
+    errors_in_logs: usize,
+    requests_in_summary: usize,
+    /// `None` if the summary says that the failures are unknown.
+    failures_in_summary: Option<usize>,
+    requests_in_backtest: String,
+}
+
+impl Figures {
+    fn of(log: &str) -> Self {
+        let source = LogSource::Command(String::new());
+        let total = summarise(&source, [log.to_owned()]).total;
+        let requests_in_backtest = match read(log.as_bytes(), &TraceOptions::default()) {
+            Ok((trace, _)) => {
+                let rates: f64 = trace.samples.iter().map(|sample| sample.value).sum();
+                format!("{:.0}", rates * trace.step.as_secs_f64())
+            }
+            Err(error) => error.to_string(),
+        };
+        Self {
+            errors_in_logs: count_errors(&source, log),
+            requests_in_summary: total.requests,
+            failures_in_summary: (total.with_status > 0).then_some(total.failed),
+            requests_in_backtest,
+        }
+    }
+
+    fn with_failures(failures: Option<usize>) -> Self {
+        Self {
+            errors_in_logs: failures.unwrap_or(0),
+            requests_in_summary: REQUESTS,
+            failures_in_summary: failures,
+            requests_in_backtest: REQUESTS.to_string(),
+        }
+    }
+}
+
+/// Checks the figures of a log in which every tenth request fails.
+#[track_caller]
+fn expect(formats: &[&str], is_in_docker: bool, failures: Option<usize>) {
+    let figures = Figures::of(&log_of(formats, 10, is_in_docker, 1));
+    assert_eq!(figures, Figures::with_failures(failures), "{formats:?}");
+}
+
+#[test]
+fn a_line_that_docker_has_split_is_one_request() {
+    expect(&[ENDS[1]], true, Some(3));
+}
+
+#[test]
+fn each_format_is_read_alone() {
+    for end in ENDS {
+        expect(&[end], false, Some(3));
+    }
+}
+
+#[test]
+fn a_request_with_a_start_and_an_end_counts_once() {
+    for (start, end) in [(0, 0), (0, 2), (1, 2), (3, 6), (3, 7)] {
+        expect(&[STARTS[start], ENDS[end]], false, Some(3));
+    }
+}
+
+#[test]
+fn a_call_is_no_request() {
+    for other in OTHERS {
+        expect(&[other, ENDS[0]], false, Some(3));
+    }
+}
+
+#[test]
+fn a_request_may_name_the_call_that_has_made_it_fail() {
+    let log = log_of(&[ENDS[7]], 10, false, 1);
+    let with_causes = log.replace("502 7 ms", "502 7 ms, GET https://mail.example/send timed out");
+    assert_eq!(Figures::of(&with_causes), Figures::with_failures(Some(3)));
+}
+
+#[test]
+fn an_answer_without_a_path_only_counts_if_no_request_has_one() {
+    let answer = r#"{"time":"%t","level":"%l","msg":"answered","status":%c,"duration_ms":7}"#;
+    expect(&[answer, answer, ENDS[0]], false, Some(3));
+    expect(&[STARTS[0], &answer.replace("%c", "%s").replace("%l", "info")], false, Some(3));
+}
+
+#[test]
+fn a_request_that_was_refused_can_have_the_level_of_an_error() {
+    let log = log_of(&["%t %s 7 ms"], 10, false, 1)
+        .replace(" 200 ", " INFO GET /cart 200 ")
+        .replace(" 502 ", " ERROR GET /cart 404 ");
+    assert_eq!(Figures::of(&log), Figures { errors_in_logs: 3, ..Figures::with_failures(Some(0)) });
+}
+
+#[test]
+fn a_log_can_mix_json_and_text() {
+    expect(&[STARTS[2], OTHERS[4], ENDS[0]], false, Some(3));
+}
+
+#[test]
+fn the_id_of_a_user_is_no_status() {
+    for id in ["503", "%u"] {
+        let line = format!(r#"{{"time":"%t","method":"GET","path":"/cart","user":{id}}}"#);
+        expect(&[&line], false, None);
+    }
+}
+
+#[test]
+fn a_status_can_have_a_name_that_says_nothing() {
+    expect(&[r#"{"time":"%t","method":"GET","path":"%p","ergebnis":%s}"#], false, Some(3));
+}
+
+#[test]
+fn a_message_that_starts_with_a_request_counts_if_nothing_else_does() {
+    expect(&["%t INFO GET %p"], false, None);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
+
+    #[test]
+    fn all_three_agree_on_any_mixture(
+        start in prop::option::of(select(STARTS)),
+        others in prop::collection::vec(select(OTHERS), 0..4),
+        end in select(ENDS),
+        nth in select(&[2_usize, 10, 1000][..]),
+        is_in_docker: bool,
+        seed: u64,
+    ) {
+        let formats: Vec<&str> = start.into_iter().chain(others).chain([end]).collect();
+        let figures = Figures::of(&log_of(&formats, nth, is_in_docker, seed));
+        prop_assert_eq!(figures, Figures::with_failures(Some(REQUESTS / nth)));
+    }
+}

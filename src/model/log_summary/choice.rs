@@ -1,0 +1,293 @@
+//! Decides which lines count as requests, for the summary and for `backtest`. A request can have several
+//! lines, and calls to other services look alike. One line rarely tells, so this compares how many lines of
+//! each sort a log has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::names::NameId;
+use super::{Counts, Direction, Layer, LineKind, Outcome, RequestFacts};
+use crate::model::cluster::DropletId;
+
+/// The share of a log's requests that must have a status for any of them to be believed. It is below
+/// half because a container can write each request in two formats.
+const MIN_SHARE_WITH_STATUS: f64 = 0.4;
+
+/// The share of the records that must be surer signs of a request for the others to be left out.
+const MIN_SHARE_OF_SURER_RECORDS: f64 = 0.05;
+
+/// The share of the busiest layer's requests that a layer needs. It is low because an application can
+/// log several calls to other services for each request.
+const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
+
+/// The share of the requests that a second sort of line must have to repeat all of them.
+const MIN_SHARE_OF_REPEATS: f64 = 0.8;
+
+/// How many records with a status an application usually adds to that of a failed request, at most.
+const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
+
+/// The lines of one droplet's log that are alike, so that either all of them count or none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LineGroup {
+    droplet: DropletId,
+    log: NameId,
+    layer: Layer,
+    kind: LineKind,
+    direction: Direction,
+    has_status: bool,
+    is_in_error_message: bool,
+    is_check: bool,
+}
+
+impl LineGroup {
+    /// Returns the group of a request if there is only one log.
+    pub fn of(request: RequestFacts) -> Self {
+        Self::in_log(DropletId(0), 0, request)
+    }
+
+    pub(super) fn in_log(droplet: DropletId, log: NameId, request: RequestFacts) -> Self {
+        Self {
+            droplet,
+            log,
+            layer: request.layer,
+            kind: request.kind,
+            direction: request.direction,
+            has_status: request.outcome != Outcome::Unknown,
+            is_in_error_message: request.is_in_error_message,
+            is_check: request.may_be_check,
+        }
+    }
+
+    /// Returns true if the lines have a number that is no status, where other lines may have one.
+    fn has_odd_number(self) -> bool {
+        self.kind == LineKind::Guessed && !self.has_status
+    }
+}
+
+pub type LineGroups = BTreeMap<LineGroup, Counts>;
+
+/// Returns the groups that have each request of a visitor once. A group whose statuses cannot be
+/// believed has none in its counts.
+pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
+    let has_application_log = has_application_log(&groups);
+    groups.retain(|group, _| {
+        !group.is_check && (has_application_log || group.layer != Layer::Application)
+    });
+    remove_calls(&mut groups, Direction::Outgoing);
+    keep_outermost_layers(&mut groups);
+    remove_calls(&mut groups, Direction::Unclear);
+
+    let mut by_log = BTreeMap::<NameId, LineGroups>::new();
+    for (group, counts) in groups {
+        by_log.entry(group.log).or_default().insert(group, counts);
+    }
+    for log in by_log.values_mut() {
+        forget_wrong_guesses(log);
+        remove_answers(log);
+        remove_starts(log);
+        remove_repeats(log);
+        remove_messages(log);
+        forget_rare_statuses(log);
+    }
+    by_log.into_values().flatten().collect()
+}
+
+fn sum(groups: &LineGroups, is_included: impl Fn(LineGroup, Counts) -> bool) -> Counts {
+    let included = groups.iter().filter(|(group, counts)| is_included(**group, **counts));
+    Counts::sum(included.map(|(_, counts)| *counts))
+}
+
+fn reaches(part: usize, share: f64, whole: usize) -> bool {
+    part as f64 >= share * whole as f64
+}
+
+/// Returns false if the application only names requests in error messages. Those may be its own
+/// calls, and give no failure rate. All droplets are checked, since one may fail every request.
+fn has_application_log(groups: &LineGroups) -> bool {
+    groups.keys().any(|group| group.layer == Layer::Application && !group.is_in_error_message)
+}
+
+/// Removes the calls to other services, which can have a log of their own. If there is hardly anything
+/// else, they are the requests.
+fn remove_calls(groups: &mut LineGroups, direction: Direction) {
+    let surer = sum(groups, |group, _| {
+        // An application can log the path when a request starts, and the whole URL when it ends.
+        let is_evidence = group.has_status || direction == Direction::Outgoing;
+        group.direction < direction && is_evidence && !group.is_in_error_message
+    });
+    if reaches(surer.requests, MIN_SHARE_OF_SURER_RECORDS, sum(groups, |_, _| true).requests) {
+        groups.retain(|group, _| group.direction < direction);
+    }
+}
+
+/// Keeps each droplet's layer that is nearest to the visitors, skipping any with only stray requests.
+fn keep_outermost_layers(groups: &mut LineGroups) {
+    let droplets: BTreeSet<DropletId> = groups.keys().map(|group| group.droplet).collect();
+    for droplet in droplets {
+        let mut layers = BTreeMap::<Layer, usize>::new();
+        for (group, counts) in groups.iter().filter(|(group, _)| group.droplet == droplet) {
+            *layers.entry(group.layer).or_default() += counts.requests;
+        }
+
+        let least = layers.values().max().map_or(0.0, |most| *most as f64 * MIN_SHARE_OF_BUSIEST);
+        let outermost = layers.into_iter().find(|(_, requests)| *requests as f64 > least);
+        if let Some((layer, _)) = outermost {
+            groups.retain(|group, _| group.droplet != droplet || group.layer == layer);
+        }
+    }
+}
+
+/// What a log shows about the numbers that only their values suggest to be statuses.
+#[derive(Default)]
+pub struct StatusGuesses {
+    /// The lines that have a guessed status, or none.
+    unsure: Counts,
+    sure: usize,
+}
+
+impl StatusGuesses {
+    pub fn add(&mut self, kind: LineKind, outcome: Outcome) {
+        let mut counts = Counts::default();
+        counts.count(outcome);
+        self.include(kind, counts);
+    }
+
+    fn include(&mut self, kind: LineKind, counts: Counts) {
+        if kind == LineKind::Guessed || counts.with_status == 0 {
+            self.unsure.include(counts);
+        } else {
+            self.sure += counts.with_status;
+        }
+    }
+
+    /// Returns true if the numbers behave like statuses. The ID of a user only equals one by chance.
+    pub fn are_right(&self) -> bool {
+        let Self { unsure, sure } = *self;
+        reaches(unsure.with_status, MIN_SHARE_WITH_STATUS, unsure.requests)
+            && unsure.has_success()
+            && unsure.with_status > sure
+    }
+}
+
+fn forget_wrong_guesses(log: &mut LineGroups) {
+    let mut guesses = StatusGuesses::default();
+    for (group, counts) in &*log {
+        guesses.include(group.kind, *counts);
+    }
+    if !guesses.are_right() {
+        forget_statuses(log, |group| group.kind == LineKind::Guessed);
+    }
+}
+
+/// Ignores the statuses of a log if few of its lines have one. Such a number is a size, or the log
+/// only has the status of failures.
+fn forget_rare_statuses(log: &mut LineGroups) {
+    let all = sum(log, |_, _| true);
+    if !reaches(all.with_status, MIN_SHARE_WITH_STATUS, all.requests) {
+        forget_statuses(log, |_| true);
+    }
+}
+
+fn forget_statuses(log: &mut LineGroups, is_affected: impl Fn(LineGroup) -> bool) {
+    for (_, counts) in log.iter_mut().filter(|(group, _)| is_affected(**group)) {
+        *counts = Counts { requests: counts.requests, ..Counts::default() };
+    }
+}
+
+/// Removes the answers to an application's calls, if its log has the requests with their paths. A few lines
+/// with a path could be warnings instead.
+fn remove_answers(log: &mut LineGroups) {
+    const MAX_CALLS_PER_REQUEST: usize = 4;
+
+    let answers = sum(log, |group, _| group.kind == LineKind::Answer);
+    let others = sum(log, |group, _| group.kind != LineKind::Answer);
+    if others.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
+        log.retain(|group, _| group.kind != LineKind::Answer);
+    }
+}
+
+/// Removes the lines that an application writes for a request before it knows the status.
+fn remove_starts(log: &mut LineGroups) {
+    let is_start =
+        |group: LineGroup, counts: Counts| counts.with_status == 0 && !group.has_odd_number();
+    let starts = sum(log, is_start).requests;
+    let ends = sum(log, |_, counts| counts.with_status > 0);
+    // A few lines without a status are requests that were aborted.
+    if starts * 2 < ends.requests {
+        return;
+    }
+
+    let has_end_for_each = reaches(ends.requests, MIN_SHARE_OF_REPEATS, starts);
+    // A request can have many steps, but an access log has only one line for it.
+    let has_steps = ends.has_success()
+        && reaches(ends.requests, MIN_SHARE_OF_SURER_RECORDS, starts + ends.requests)
+        && !log.keys().any(|group| group.kind == LineKind::Access && !group.has_status);
+    if has_end_for_each || has_steps {
+        log.retain(|group, counts| !is_start(*group, *counts));
+    }
+}
+
+/// Removes an application's lines if its log has the same requests in the format of an access log.
+fn remove_repeats(log: &mut LineGroups) {
+    let access = sum(log, |group, _| group.kind == LineKind::Access);
+    let others = sum(log, |group, _| group.kind != LineKind::Access);
+    let hides_failures = others.failed > access.failed * MAX_ERROR_MESSAGES_PER_FAILURE;
+    if reaches(others.requests, MIN_SHARE_OF_REPEATS, access.requests)
+        && reaches(access.requests, MIN_SHARE_OF_BUSIEST, others.requests)
+        && !hides_failures
+    {
+        log.retain(|group, _| group.kind == LineKind::Access);
+    }
+}
+
+/// The records of a log, by whether their status has one of the known names.
+struct RecordKinds {
+    named: Counts,
+    others: Counts,
+    /// How many of the other records are messages or calls.
+    messages: usize,
+}
+
+impl RecordKinds {
+    /// Returns true if the other records are the requests, and the named ones only add to a few.
+    fn are_others_requests(&self) -> bool {
+        let are_others_messages = self.messages * 2 > self.others.requests;
+        self.others.with_status > self.named.with_status && !are_others_messages
+    }
+
+    /// Returns true if the named records are the requests. Without a success, they may be error messages.
+    fn are_named_requests(&self) -> bool {
+        let Self { named, others, .. } = self;
+        if !reaches(named.with_status, MIN_SHARE_OF_SURER_RECORDS, named.requests + others.requests)
+        {
+            return false;
+        }
+
+        // Either kind may be about calls to a backend, so a majority only goes if that hides no failures.
+        if named.has_success() {
+            return others.with_status <= named.with_status || named.failed >= others.failed;
+        }
+        others.with_status > 0 && named.failed > others.failed * MAX_ERROR_MESSAGES_PER_FAILURE
+    }
+}
+
+/// Removes the further lines with a status that an application writes for a request.
+fn remove_messages(log: &mut LineGroups) {
+    let is_named = |group: LineGroup| {
+        matches!(group.kind, LineKind::Access | LineKind::Named | LineKind::Answer)
+            || group.has_odd_number()
+    };
+    let is_message = |group: LineGroup| {
+        group.kind == LineKind::Message || group.direction != Direction::Incoming
+    };
+    let kinds = RecordKinds {
+        named: sum(log, |group, _| is_named(group)),
+        others: sum(log, |group, _| !is_named(group)),
+        messages: sum(log, |group, _| !is_named(group) && is_message(group)).requests,
+    };
+
+    if kinds.are_others_requests() {
+        log.retain(|group, _| !is_named(*group) || group.has_odd_number());
+    } else if kinds.are_named_requests() {
+        log.retain(|group, _| is_named(*group));
+    }
+}
