@@ -15,7 +15,7 @@ use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
 use crate::io::logs::{SplitLines, find_target, find_time_after, read_request};
 use crate::model::cluster::Sample;
-use crate::model::log_summary::{Counts, LineGroup, RequestFacts, choose_requests};
+use crate::model::log_summary::{GroupLines, LineGroup, RequestFacts, choose_requests};
 use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -33,10 +33,10 @@ pub struct AccessLog<'a> {
     now: Timestamp,
 }
 
-/// The lines of one [`LineGroup`].
+/// The lines of one [`LineGroup`], with their minutes.
 #[derive(Default)]
-struct GroupLines {
-    counts: Counts,
+struct TimedLines {
+    lines: GroupLines,
     requests: RequestCounts,
     names_zone: bool,
 }
@@ -98,27 +98,27 @@ impl<'a> AccessLog<'a> {
             if let Some(line) = split_lines.join("", &line)
                 && let Some((request, at)) = find_request(&line, self.now, Offset::UTC)
             {
-                let group = groups.entry(LineGroup::of(request)).or_insert_with(|| GroupLines {
+                let group = groups.entry(LineGroup::of(request)).or_insert_with(|| TimedLines {
                     names_zone: self.names_zone(&line),
-                    ..GroupLines::default()
+                    ..TimedLines::default()
                 });
                 let zone = if group.names_zone { None } else { options.time_zone.as_ref() };
                 if let Some(minute) = minute_of(at, zone) {
                     group.requests.add(minute);
-                    group.counts.count(request.outcome);
+                    group.lines.add(request.outcome, at.as_second());
                 }
             }
             bytes.clear();
         }
 
-        let counts = groups.iter().map(|(group, lines)| (*group, lines.counts)).collect();
+        let counts = groups.iter().map(|(group, timed)| (*group, timed.lines)).collect();
         let chosen = choose_requests(counts);
         groups.retain(|group, _| chosen.contains_key(group));
 
         let mut requests = RequestCounts::default();
         for group in groups.values() {
             requests.include(&group.requests);
-            lines.requests += group.counts.requests;
+            lines.requests += group.lines.counts.requests;
         }
 
         let names_zone = groups.values().all(|group| group.names_zone);

@@ -79,6 +79,16 @@ fn log_of(formats: &[&str], nth: usize, is_in_docker: bool, seed: u64) -> String
     log
 }
 
+/// Returns a log in which the requests for whose number `is_other` holds have another format.
+fn log_of_two(usual: &str, other: &str, is_other: impl Fn(usize) -> bool) -> String {
+    let [usual, other] = [usual, other].map(|format| log_of(&[format], 10, false, 1));
+    let mut log = String::new();
+    for (number, (usual, other)) in (1..).zip(usual.lines().zip(other.lines())) {
+        writeln!(log, "{}", if is_other(number) { other } else { usual }).unwrap();
+    }
+    log
+}
+
 /// What the three commands find in a log.
 #[derive(Debug, PartialEq)]
 struct Figures {
@@ -194,6 +204,30 @@ fn a_status_can_have_a_name_that_says_nothing() {
 #[test]
 fn a_message_that_starts_with_a_request_counts_if_nothing_else_does() {
     expect(&["%t INFO GET %p"], false, None);
+}
+
+#[test]
+fn a_log_can_change_its_format() {
+    let of_nginx =
+        r#"{"time":"%t","remote_addr":"192.0.2.1","request":"GET %p HTTP/1.1","status":%s}"#;
+    for (before, after) in [(ENDS[5], of_nginx), (ENDS[6], ENDS[0]), (ENDS[7], ENDS[0])] {
+        for last_before in [8, 15, 22] {
+            let log = log_of_two(before, after, |number| number > last_before);
+            assert_eq!(Figures::of(&log), Figures::with_failures(Some(3)), "{log}");
+        }
+    }
+    let two_sites = log_of_two(ENDS[5], of_nginx, |number| number % 3 != 1);
+    assert_eq!(Figures::of(&two_sites), Figures::with_failures(Some(3)));
+}
+
+#[test]
+fn no_droplet_loses_its_requests_to_the_format_of_another() {
+    let source = LogSource::Command(String::new());
+    for (first, second) in ENDS.iter().flat_map(|first| ENDS.iter().map(move |it| (first, it))) {
+        let logs = [first, second].map(|format| log_of(&[format], 10, false, 1));
+        let total = summarise(&source, logs).total;
+        assert_eq!((total.requests, total.failed), (2 * REQUESTS, 6), "{first}\n{second}");
+    }
 }
 
 proptest! {

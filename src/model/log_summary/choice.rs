@@ -63,7 +63,23 @@ impl LineGroup {
     }
 }
 
-pub type LineGroups = BTreeMap<LineGroup, Counts>;
+/// The lines of one [`LineGroup`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct GroupLines {
+    pub counts: Counts,
+    /// The seconds of the earliest and of the latest line.
+    seconds: Option<[i64; 2]>,
+}
+
+impl GroupLines {
+    pub fn add(&mut self, outcome: Outcome, second: i64) {
+        self.counts.count(outcome);
+        let [first, last] = self.seconds.unwrap_or([second; 2]);
+        self.seconds = Some([first.min(second), last.max(second)]);
+    }
+}
+
+pub type LineGroups = BTreeMap<LineGroup, GroupLines>;
 
 /// Returns the groups that have each request of a visitor once. A group whose statuses cannot be
 /// believed has none in its counts.
@@ -77,8 +93,8 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
     remove_calls(&mut groups, Direction::Unclear);
 
     let mut by_log = BTreeMap::<NameId, LineGroups>::new();
-    for (group, counts) in groups {
-        by_log.entry(group.log).or_default().insert(group, counts);
+    for (group, lines) in groups {
+        by_log.entry(group.log).or_default().insert(group, lines);
     }
     for log in by_log.values_mut() {
         forget_wrong_guesses(log);
@@ -92,8 +108,18 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
 }
 
 fn sum(groups: &LineGroups, is_included: impl Fn(LineGroup, Counts) -> bool) -> Counts {
-    let included = groups.iter().filter(|(group, counts)| is_included(**group, **counts));
-    Counts::sum(included.map(|(_, counts)| *counts))
+    let included = groups.iter().filter(|(group, lines)| is_included(**group, lines.counts));
+    Counts::sum(included.map(|(_, lines)| lines.counts))
+}
+
+/// Removes groups whose requests have other lines too. A droplet without any other lines has another
+/// format, and keeps them.
+fn remove_beside_others(log: &mut LineGroups, is_removed: impl Fn(LineGroup, Counts) -> bool) {
+    let others = log.iter().filter(|(group, lines)| !is_removed(**group, lines.counts));
+    let with_others: BTreeSet<DropletId> = others.map(|(group, _)| group.droplet).collect();
+    log.retain(|group, lines| {
+        !is_removed(*group, lines.counts) || !with_others.contains(&group.droplet)
+    });
 }
 
 fn reaches(part: usize, share: f64, whole: usize) -> bool {
@@ -124,8 +150,8 @@ fn keep_outermost_layers(groups: &mut LineGroups) {
     let droplets: BTreeSet<DropletId> = groups.keys().map(|group| group.droplet).collect();
     for droplet in droplets {
         let mut layers = BTreeMap::<Layer, usize>::new();
-        for (group, counts) in groups.iter().filter(|(group, _)| group.droplet == droplet) {
-            *layers.entry(group.layer).or_default() += counts.requests;
+        for (group, lines) in groups.iter().filter(|(group, _)| group.droplet == droplet) {
+            *layers.entry(group.layer).or_default() += lines.counts.requests;
         }
 
         let least = layers.values().max().map_or(0.0, |most| *most as f64 * MIN_SHARE_OF_BUSIEST);
@@ -170,8 +196,8 @@ impl StatusGuesses {
 
 fn forget_wrong_guesses(log: &mut LineGroups) {
     let mut guesses = StatusGuesses::default();
-    for (group, counts) in &*log {
-        guesses.include(group.kind, *counts);
+    for (group, lines) in &*log {
+        guesses.include(group.kind, lines.counts);
     }
     if !guesses.are_right() {
         forget_statuses(log, |group| group.kind == LineKind::Guessed);
@@ -188,8 +214,8 @@ fn forget_rare_statuses(log: &mut LineGroups) {
 }
 
 fn forget_statuses(log: &mut LineGroups, is_affected: impl Fn(LineGroup) -> bool) {
-    for (_, counts) in log.iter_mut().filter(|(group, _)| is_affected(**group)) {
-        *counts = Counts { requests: counts.requests, ..Counts::default() };
+    for (_, lines) in log.iter_mut().filter(|(group, _)| is_affected(**group)) {
+        lines.counts = Counts { requests: lines.counts.requests, ..Counts::default() };
     }
 }
 
@@ -201,7 +227,7 @@ fn remove_answers(log: &mut LineGroups) {
     let answers = sum(log, |group, _| group.kind == LineKind::Answer);
     let others = sum(log, |group, _| group.kind != LineKind::Answer);
     if others.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
-        log.retain(|group, _| group.kind != LineKind::Answer);
+        remove_beside_others(log, |group, _| group.kind == LineKind::Answer);
     }
 }
 
@@ -222,21 +248,42 @@ fn remove_starts(log: &mut LineGroups) {
         && reaches(ends.requests, MIN_SHARE_OF_SURER_RECORDS, starts + ends.requests)
         && !log.keys().any(|group| group.kind == LineKind::Access && !group.has_status);
     if has_end_for_each || has_steps {
-        log.retain(|group, counts| !is_start(*group, *counts));
+        remove_beside_others(log, is_start);
     }
 }
 
-/// Removes an application's lines if its log has the same requests in the format of an access log.
+/// Removes an application's lines if its log has the same requests in the format of an access log. A web
+/// server logs each request once, so its further formats belong to other sites.
 fn remove_repeats(log: &mut LineGroups) {
-    let access = sum(log, |group, _| group.kind == LineKind::Access);
-    let others = sum(log, |group, _| group.kind != LineKind::Access);
+    let is_access =
+        |group: LineGroup| group.layer == Layer::Application && group.kind == LineKind::Access;
+    let is_other =
+        |group: LineGroup| group.layer == Layer::Application && group.kind != LineKind::Access;
+    let access = sum(log, |group, _| is_access(group));
+    let others = sum(log, |group, _| is_other(group));
     let hides_failures = others.failed > access.failed * MAX_ERROR_MESSAGES_PER_FAILURE;
     if reaches(others.requests, MIN_SHARE_OF_REPEATS, access.requests)
         && reaches(access.requests, MIN_SHARE_OF_BUSIEST, others.requests)
         && !hides_failures
     {
-        log.retain(|group, _| group.kind == LineKind::Access);
+        let mut periods = BTreeMap::<DropletId, [i64; 2]>::new();
+        for (group, lines) in log.iter().filter(|(group, _)| is_access(**group)) {
+            let Some([first, last]) = lines.seconds else { continue };
+            let period = periods.entry(group.droplet).or_insert([first, last]);
+            *period = [period[0].min(first), period[1].max(last)];
+        }
+        // Lines from before or after the access log show that the format has changed.
+        log.retain(|group, lines| {
+            let access = periods.get(&group.droplet).copied();
+            !is_other(*group)
+                || !lines.seconds.zip(access).is_some_and(|(own, it)| overlap(own, it))
+        });
     }
+}
+
+/// Returns true if at least half of a period lies in another one.
+fn overlap([first, last]: [i64; 2], [start, end]: [i64; 2]) -> bool {
+    (last.min(end) - first.max(start)) * 2 >= last - first
 }
 
 /// The records of a log, by whether their status has one of the known names.
@@ -286,8 +333,8 @@ fn remove_messages(log: &mut LineGroups) {
     };
 
     if kinds.are_others_requests() {
-        log.retain(|group, _| !is_named(*group) || group.has_odd_number());
+        remove_beside_others(log, |group, _| is_named(group) && !group.has_odd_number());
     } else if kinds.are_named_requests() {
-        log.retain(|group, _| is_named(*group));
+        remove_beside_others(log, |group, _| !is_named(group));
     }
 }

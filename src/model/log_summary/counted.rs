@@ -134,7 +134,10 @@ fn collect_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
     for (id, _, records) in tally.droplets() {
         for record in records {
             let Some(request) = record.request else { continue };
-            groups.entry(group_of(id, record, request)).or_default().count(request.outcome);
+            groups
+                .entry(group_of(id, record, request))
+                .or_default()
+                .add(request.outcome, record.second);
         }
     }
     let chosen = choose_requests(groups);
@@ -144,8 +147,8 @@ fn collect_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
         let mut requests = Vec::with_capacity(records.len());
         for record in records {
             let Some(mut request) = record.request else { continue };
-            let Some(counts) = chosen.get(&group_of(id, record, request)) else { continue };
-            if counts.with_status == 0 {
+            let Some(lines) = chosen.get(&group_of(id, record, request)) else { continue };
+            if lines.counts.with_status == 0 {
                 request.outcome = Outcome::Unknown;
             }
             requests.push((record, request));

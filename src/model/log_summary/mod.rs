@@ -34,7 +34,7 @@ mod traffic;
 
 use std::time::Duration;
 
-pub use choice::{LineGroup, StatusGuesses, choose_requests};
+pub use choice::{GroupLines, LineGroup, StatusGuesses, choose_requests};
 use counted::Counted;
 pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall};
 use jiff::Timestamp;
