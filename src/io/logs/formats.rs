@@ -107,7 +107,7 @@ pub static CALLS: Formats = Formats::new(&[
         r#"\b(https?)://[^\s/"]+:\d+ "{method} /"#,
         r#"https://mail.example:443 "GET /send HTTP/1.1" 200 5"#,
     ),
-    (r#"\b(ur[il])="?https?://"#, "url=https://mail.example/send status=200 duration=2ms"),
+    (r#"(?:^|\s)(ur[il])="?https?://"#, "url=https://mail.example/send status=200 duration=2ms"),
 ]);
 
 /// The methods and targets of requests. Each example has `PUT /cart`.

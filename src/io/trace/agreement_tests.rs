@@ -230,6 +230,70 @@ fn no_droplet_loses_its_requests_to_the_format_of_another() {
     }
 }
 
+/// Returns a log with a further line after every `nth` request.
+fn log_with_rare(end: &str, rare: &str, nth: usize) -> String {
+    let [ends, rare] = [end, rare].map(|format| log_of(&[format], 10, false, 1));
+    let mut log = String::new();
+    for (number, (end, rare)) in (1_usize..).zip(ends.lines().zip(rare.lines())) {
+        writeln!(log, "{end}").unwrap();
+        if number.is_multiple_of(nth) {
+            writeln!(log, "{rare}").unwrap();
+        }
+    }
+    log
+}
+
+#[test]
+fn rare_lines_never_take_the_place_of_the_requests() {
+    let ends = [
+        r#"%t "GET http://shop.example%p HTTP/1.1" from 203.0.113.5:4312 - %s 512B in 1.2ms"#,
+        "time=%t level=info method=GET url=https://shop.example%p status=%s duration=3ms",
+        r#"{"time":"%t","level":"info","message":"GET %p","status":%s,"duration":3}"#,
+        r#"{"time":"%t","level":"info","route":"/products/:id","status":%s,"duration":3}"#,
+        r#"{"time":"%t","level":"info","operation":"getCart","status":%s,"duration":3}"#,
+    ];
+    let rare_lines = [
+        ("%t INFO POST /hooks/stripe received", 10),
+        ("%t INFO mail sent status=202 duration=40ms", 10),
+        (
+            r#"{"time":"%t","level":"warn","message":"not found","path":"/x","status":404,"duration":1}"#,
+            4,
+        ),
+    ];
+    for end in ends {
+        for (rare, nth) in rare_lines {
+            let figures = Figures::of(&log_with_rare(end, rare, nth));
+            let possible = REQUESTS..=REQUESTS + REQUESTS / nth;
+            let in_backtest = figures.requests_in_backtest.parse().unwrap_or(0);
+            assert!(possible.contains(&figures.requests_in_summary), "{end}\n{rare}\n{figures:?}");
+            assert!(possible.contains(&in_backtest), "{end}\n{rare}\n{figures:?}");
+            assert_eq!(figures.failures_in_summary, Some(3), "{end}\n{rare}");
+        }
+    }
+}
+
+#[test]
+fn a_few_warnings_do_not_make_all_other_requests_their_starts() {
+    let warning = r#"{"time":"%t","level":"warn","method":"GET","path":"/x","status":404}"#;
+    let figures = Figures::of(&log_with_rare(STARTS[0], warning, 10));
+    assert!(figures.requests_in_summary >= REQUESTS, "{figures:?}");
+}
+
+#[test]
+fn a_url_in_the_query_makes_no_call() {
+    let usual = "time=%t level=info status=%s method=GET path=%p duration=3ms";
+    let with_url = usual.replace("%p", "%p?url=https://a.example/x");
+    let log = log_of_two(usual, &with_url, |number| number.is_multiple_of(3));
+    assert_eq!(Figures::of(&log), Figures::with_failures(Some(3)));
+}
+
+#[test]
+fn a_record_without_a_message_is_a_request_at_any_level() {
+    let refused = r#"{"time":"%t","level":"error","method":"GET","path":"%p","status":404}"#;
+    let figures = Figures::of(&log_of_two(ENDS[0], refused, |number| number % 3 == 1));
+    assert_eq!((figures.requests_in_summary, &*figures.requests_in_backtest), (REQUESTS, "30"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
 

@@ -22,11 +22,15 @@ const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
 /// The share of the requests that a second sort of line must have to repeat all of them.
 const MIN_SHARE_OF_REPEATS: f64 = 0.8;
 
+/// How many calls to other services an application is assumed to log for one request, at most.
+const MAX_CALLS_PER_REQUEST: usize = 4;
+
 /// How many records with a status an application usually adds to that of a failed request, at most.
 const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
 
 /// The lines of one droplet's log that are alike, so that either all of them count or none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 pub struct LineGroup {
     droplet: DropletId,
     log: NameId,
@@ -35,6 +39,8 @@ pub struct LineGroup {
     direction: Direction,
     has_status: bool,
     is_in_error_message: bool,
+    is_in_warning: bool,
+    has_target: bool,
     is_check: bool,
 }
 
@@ -53,6 +59,8 @@ impl LineGroup {
             direction: request.direction,
             has_status: request.outcome != Outcome::Unknown,
             is_in_error_message: request.is_in_error_message,
+            is_in_warning: request.is_in_warning,
+            has_target: request.has_target,
             is_check: request.may_be_check,
         }
     }
@@ -135,12 +143,19 @@ fn has_application_log(groups: &LineGroups) -> bool {
 /// Removes the calls to other services, which can have a log of their own. If there is hardly anything
 /// else, they are the requests.
 fn remove_calls(groups: &mut LineGroups, direction: Direction) {
-    let surer = sum(groups, |group, _| {
+    let is_surer = |group: LineGroup| {
         // An application can log the path when a request starts, and the whole URL when it ends.
         let is_evidence = group.has_status || direction == Direction::Outgoing;
-        group.direction < direction && is_evidence && !group.is_in_error_message
-    });
-    if reaches(surer.requests, MIN_SHARE_OF_SURER_RECORDS, sum(groups, |_, _| true).requests) {
+        group.direction < direction && is_evidence && !group.is_in_warning
+    };
+    let all = sum(groups, |_, _| true).requests;
+    let calls = sum(groups, |group, _| group.direction >= direction).requests;
+    let surer = sum(groups, |group, _| is_surer(group)).requests;
+    let complete = sum(groups, |group, _| is_surer(group) && group.has_target).with_status;
+
+    // A few lines without a path or a status can be about anything, such as a job.
+    if reaches(complete, MIN_SHARE_OF_SURER_RECORDS, all) || surer * MAX_CALLS_PER_REQUEST >= calls
+    {
         groups.retain(|group, _| group.direction < direction);
     }
 }
@@ -222,11 +237,10 @@ fn forget_statuses(log: &mut LineGroups, is_affected: impl Fn(LineGroup) -> bool
 /// Removes the answers to an application's calls, if its log has the requests with their paths. A few lines
 /// with a path could be warnings instead.
 fn remove_answers(log: &mut LineGroups) {
-    const MAX_CALLS_PER_REQUEST: usize = 4;
-
     let answers = sum(log, |group, _| group.kind == LineKind::Answer);
     let others = sum(log, |group, _| group.kind != LineKind::Answer);
-    if others.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
+    let usual = sum(log, |group, _| group.kind != LineKind::Answer && !group.is_in_warning);
+    if usual.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
         remove_beside_others(log, |group, _| group.kind == LineKind::Answer);
     }
 }
@@ -244,7 +258,7 @@ fn remove_starts(log: &mut LineGroups) {
 
     let has_end_for_each = reaches(ends.requests, MIN_SHARE_OF_REPEATS, starts);
     // A request can have many steps, but an access log has only one line for it.
-    let has_steps = ends.has_success()
+    let has_steps = sum(log, |group, _| !group.is_in_warning).has_success()
         && reaches(ends.requests, MIN_SHARE_OF_SURER_RECORDS, starts + ends.requests)
         && !log.keys().any(|group| group.kind == LineKind::Access && !group.has_status);
     if has_end_for_each || has_steps {

@@ -73,11 +73,15 @@ pub struct LineFacts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
     pub is_in_error_message: bool,
+    /// Whether an application has logged it as a warning or an error, which few of its requests are.
+    pub is_in_warning: bool,
+    pub has_target: bool,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
     pub kind: LineKind,

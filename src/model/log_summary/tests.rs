@@ -24,6 +24,8 @@ fn request(target: &str, status: u16) -> LineFacts {
             outcome,
             duration_ms: None,
             is_in_error_message: false,
+            is_in_warning: false,
+            has_target: true,
             may_be_check: false,
             kind: LineKind::Named,
             direction: Direction::Incoming,

@@ -13,7 +13,7 @@ mod tests;
 mod unnamed;
 
 use std::borrow::Cow;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use jiff::Timestamp;
@@ -48,6 +48,7 @@ const CADDY_HANDLER: &str = "\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 pub(crate) struct Request<'a> {
     pub method: Option<Cow<'a, str>>,
     /// The path with its query.
@@ -66,6 +67,8 @@ pub(crate) struct Request<'a> {
     pub has_custom_format: bool,
     /// Whether the line is a record without a known name for the status, as the row of a report is.
     pub may_be_report: bool,
+    /// Whether the line is a record without a message, so that it can only be about its request.
+    is_bare_record: bool,
     pub kind: LineKind,
     pub direction: Direction,
     /// The layer that the format suggests. The name of a log can tell more.
@@ -184,7 +187,11 @@ fn is_call(line: &str, target: Option<&str>) -> bool {
         return false;
     }
     let Some((call_start, _)) = CALLS.first(line) else { return false };
-    target.is_none_or(|target| !line[..call_start].contains(target))
+    // A server that logs whole URLs also names its client.
+    let is_address =
+        |word: &str| word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok();
+    let follows_path = target.is_some_and(|target| line[..call_start].contains(target));
+    !follows_path && !line.split(' ').any(is_address)
 }
 
 /// Recognises a time in brackets with the fields of a request, in any order.
@@ -320,7 +327,8 @@ impl Request<'_> {
             return false;
         }
         // Some applications log every request with a status of 400 or more as an error.
-        let is_complete = self.target.is_some() && self.duration_ms.is_some();
+        let is_complete =
+            self.target.is_some() && (self.duration_ms.is_some() || self.is_bare_record);
         is_complete
             || self.outcome() == Outcome::Failed
             || self.level.unwrap_or_else(|| Severity::of_words_before(self, line))
@@ -343,6 +351,8 @@ impl Request<'_> {
             outcome: self.outcome(),
             duration_ms,
             is_in_error_message: !self.has_server_format && self.level >= Some(least),
+            is_in_warning: !self.has_server_format && self.level >= Some(Severity::Warning),
+            has_target: self.target.is_some(),
             may_be_check: false,
             kind: self.kind,
             direction: self.direction,
@@ -388,6 +398,7 @@ impl Request<'_> {
             has_server_format: self.has_server_format,
             has_custom_format: self.has_custom_format,
             may_be_report: self.may_be_report,
+            is_bare_record: self.is_bare_record,
             kind: self.kind,
             direction: self.direction,
             layer: self.layer,

@@ -8,7 +8,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 
 use super::server::{Stamp, parse_exact_time};
 use super::target::{TargetSearch, is_whole_url};
-use super::{Request, parse_duration_ms, split_request_line, unnamed};
+use super::{Request, find_target, parse_duration_ms, split_request_line, unnamed};
 use crate::io::logs::Severity;
 use crate::io::logs::time::parse_unix;
 use crate::model::log_summary::{Direction, LineKind};
@@ -123,12 +123,19 @@ fn visit(json: &str) -> Record<'_> {
 fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
     let Record { mut request, search, has_text, has_error, has_level } = record;
     let is_method_named = request.method.is_some() || search.is_method_named();
+    let has_route = search.has_route();
     if request.target.is_none() {
         (request.method, request.target) = search.finish();
     }
     request.direction = direction_of(&request);
-    // Fastify ends its requests with a record that only has the response, under this name.
-    if request.method.is_none() && request.target.is_none() && !json.contains(r#""res":"#) {
+    request.is_bare_record = !has_text;
+    let has_request_field = request.method.is_some() || request.target.is_some() || has_route;
+    // Fastify ends its requests with a record that only has the response, under the name `res`.
+    if request.status.is_some()
+        && !has_request_field
+        && !json.contains(r#""res":"#)
+        && find_target(json).is_none()
+    {
         request.kind = LineKind::Answer;
     }
 

@@ -80,6 +80,11 @@ impl<'a> TargetSearch<'a> {
         self.method_rank.is_named
     }
 
+    /// Returns true if a field with a name such as `route` has a path.
+    pub fn has_route(&self) -> bool {
+        self.target_rank == Some(TargetRank::HintedPath)
+    }
+
     /// Returns the method and the target. Any record can have a path, so one without a certain name needs
     /// a method beside it.
     pub fn finish(self) -> (Option<Cow<'a, str>>, Option<Cow<'a, str>>) {
@@ -93,6 +98,10 @@ fn rank_target(name: &str, value: &str, is_nested: bool) -> Option<TargetRank> {
     let is_named = !is_nested
         && TARGET_WORDS.iter().any(|word| strip_ending(name, word).is_some_and(is_about_request));
     if !(is_named || is_path || is_whole_url(value)) || has_any(name, &OTHER_WORDS) {
+        return None;
+    }
+    // nginx writes this for a header that the request lacks.
+    if matches!(value, "" | "-") {
         return None;
     }
     if is_named {

@@ -93,6 +93,13 @@ fn the_fields_of_json_are_read() {
 }
 
 #[test]
+fn an_empty_header_is_not_the_target() {
+    let line =
+        r#"{"http_x_original_uri":"","request_method":"GET","request_uri":"/cart","status":200}"#;
+    assert_eq!(read_request(line).unwrap().target.as_deref(), Some("/cart"));
+}
+
+#[test]
 fn the_method_and_the_target_in_json_can_have_any_name() {
     for fields_of_request in [
         r#""http.request.method":"GET","url.original":"/cart","http.response.status_code":503"#,
