@@ -115,6 +115,13 @@ impl<'a> AccessLog<'a> {
         let chosen = choose_requests(counts);
         groups.retain(|group, _| chosen.contains_key(group));
 
+        if groups.is_empty() {
+            return Err(TraceError::new(
+                "this log only names requests in its error messages, so it lacks those that have \
+                 succeeded. Use an access log",
+            ));
+        }
+
         let mut requests = RequestCounts::default();
         for group in groups.values() {
             requests.include(&group.requests);

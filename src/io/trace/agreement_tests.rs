@@ -294,6 +294,17 @@ fn a_record_without_a_message_is_a_request_at_any_level() {
     assert_eq!((figures.requests_in_summary, &*figures.requests_in_backtest), (REQUESTS, "30"));
 }
 
+#[test]
+fn what_is_left_out_is_named() {
+    let call =
+        r#"{"time":"%t","level":"warn","url":"https://mail.example/send","status_code":503}"#;
+    let summary = summarise(&LogSource::Command(String::new()), [log_with_rare(ENDS[0], call, 5)]);
+    assert_eq!((summary.total.failed, summary.failed_calls), (3, 6));
+
+    let errors = log_of(&["%t ERROR GET %p 502 7 ms"], 10, false, 1);
+    assert!(Figures::of(&errors).requests_in_backtest.contains("only names requests in its error"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
 

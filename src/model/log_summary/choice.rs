@@ -115,6 +115,13 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
     by_log.into_values().flatten().collect()
 }
 
+/// Returns the number of failures in the lines that look like calls to other services.
+pub(super) fn count_failed_calls(groups: &LineGroups) -> usize {
+    let may_be_call =
+        |group: LineGroup| group.direction != Direction::Incoming || group.kind == LineKind::Answer;
+    sum(groups, |group, _| may_be_call(group)).failed
+}
+
 fn sum(groups: &LineGroups, is_included: impl Fn(LineGroup, Counts) -> bool) -> Counts {
     let included = groups.iter().filter(|(group, lines)| is_included(**group, lines.counts));
     Counts::sum(included.map(|(_, lines)| lines.counts))

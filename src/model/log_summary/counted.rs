@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::choice::{LineGroup, LineGroups, choose_requests};
+use super::choice::{LineGroup, LineGroups, choose_requests, count_failed_calls};
 use super::copies::remove_copies;
 use super::names::{NameId, Names};
 use super::paths::{Detail, PathRows};
@@ -53,11 +53,13 @@ pub(super) struct Counted<'a> {
     paths: PathRows,
     pub period: Period,
     pub droplets: Vec<DropletLog<'a>>,
+    /// How many failures are left out, because their lines are taken for calls to other services.
+    pub failed_calls: usize,
 }
 
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
-        let mut droplets = collect_requests(tally);
+        let (mut droplets, failed_calls) = collect_requests(tally);
         remove_copies(&mut droplets);
         let silences = find_silences(&droplets, period);
         for (droplet, silences) in droplets.iter_mut().zip(silences) {
@@ -65,7 +67,7 @@ impl<'a> Counted<'a> {
         }
 
         let paths = fold_paths(tally, &droplets, Detail::BusyValues);
-        Self { tally, paths, period, droplets }
+        Self { tally, paths, period, droplets, failed_calls }
     }
 
     /// Returns the same requests with coarser paths, so that popular products lose their rows.
@@ -121,8 +123,8 @@ fn fold_paths(tally: &Tally, droplets: &[DropletLog], detail: Detail) -> PathRow
     PathRows::new(tally.names(Field::Path), records, detail)
 }
 
-/// Returns for each droplet the requests of its visitors.
-fn collect_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
+/// Returns for each droplet the requests of its visitors, and the number of failed calls besides them.
+fn collect_requests(tally: &Tally) -> (Vec<DropletLog<'_>>, usize) {
     let hides_agents = find_logs_that_hide_agents(tally);
     let group_of = |id, record: &Record, mut request: RequestFacts| {
         let log = record.name(Field::Log);
@@ -140,7 +142,9 @@ fn collect_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
                 .add(request.outcome, record.second);
         }
     }
+    let all_failed_calls = count_failed_calls(&groups);
     let chosen = choose_requests(groups);
+    let failed_calls = all_failed_calls - count_failed_calls(&chosen);
 
     let mut droplets = Vec::new();
     for (id, name, records) in tally.droplets() {
@@ -155,7 +159,7 @@ fn collect_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
         }
         droplets.push(DropletLog { id, name, records, requests, silences: Vec::new() });
     }
-    droplets
+    (droplets, failed_calls)
 }
 
 /// Returns for each log whether it has visitors, but no agent for any of them. A missing agent is no

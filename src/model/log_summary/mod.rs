@@ -317,6 +317,8 @@ pub struct Place {
 pub struct Summary {
     pub period: Period,
     pub total: Counts,
+    /// The failures that `total` leaves out, because they look like calls to other services.
+    pub failed_calls: usize,
     /// What explains the failures of the busiest site, or else a busy client.
     pub suspect: Option<Suspect>,
     other_sites: Vec<OtherSite>,
@@ -339,6 +341,7 @@ impl Summary {
         let mut summary = Self {
             period: counted.period,
             total: Counts::of(counted.requests()),
+            failed_calls: counted.failed_calls,
             gaps: Gaps::find(counted, expected),
             silent: silent.map(|droplet| droplet.id).collect(),
             ..Self::default()
