@@ -313,6 +313,8 @@ struct RecordKinds {
     others: Counts,
     /// How many of the other records are messages or calls.
     messages: usize,
+    /// Whether a named record reports a success, and is no warning.
+    has_named_success: bool,
 }
 
 impl RecordKinds {
@@ -331,7 +333,7 @@ impl RecordKinds {
         }
 
         // Either kind may be about calls to a backend, so a majority only goes if that hides no failures.
-        if named.has_success() {
+        if self.has_named_success {
             return others.with_status <= named.with_status || named.failed >= others.failed;
         }
         others.with_status > 0 && named.failed > others.failed * MAX_ERROR_MESSAGES_PER_FAILURE
@@ -351,6 +353,8 @@ fn remove_messages(log: &mut LineGroups) {
         named: sum(log, |group, _| is_named(group)),
         others: sum(log, |group, _| !is_named(group)),
         messages: sum(log, |group, _| !is_named(group) && is_message(group)).requests,
+        has_named_success: sum(log, |group, _| is_named(group) && !group.is_in_warning)
+            .has_success(),
     };
 
     if kinds.are_others_requests() {
