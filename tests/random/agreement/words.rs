@@ -125,14 +125,14 @@ impl Claim {
 /// Splits a line where it turns to another machine. Leaves out the keys and the waiting changes, which
 /// stand at its right end.
 pub fn split_by_machine(line: &str) -> Vec<&str> {
-    let mut rest = line.split("   ").next().unwrap().split("Next: ").next().unwrap();
+    let mut rest = line.split("   ").next().unwrap();
     let mut sentences = Vec::new();
     while let Some(found) = NEXT_MACHINE.find(rest) {
         sentences.push(&rest[..found.start()]);
         rest = rest[found.start()..].trim_start();
     }
     sentences.push(rest);
-    sentences
+    sentences.into_iter().map(|sentence| sentence.split("Next: ").next().unwrap()).collect()
 }
 
 pub fn names(text: &str) -> Vec<String> {
