@@ -270,10 +270,10 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
         return if row.is_failure { Ok(()) } else { Err((Law::SameRow, "lacks the failure of")) };
     }
     let is_harmed = truth.is_harmed(operation);
-    // A command leaves no trace in the simulator if its droplet was outside already.
+    // A command or a take-out leaves no trace in the simulator if its droplet was outside already.
     let was_outside = |id: &u64| {
         let mut states = truth.during(&period).iter().filter_map(|sample| sample.droplets.get(id));
-        verb == Verb::Run && states.all(|droplet| !droplet.is_attached)
+        matches!(verb, Verb::Run | Verb::TakeOut) && states.all(|droplet| !droplet.is_attached)
     };
     let has_worked = operation
         .droplets
@@ -291,7 +291,11 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
         return Err((Law::TrueRow, "calls a success a failure:"));
     }
     let is_called_failed = row.is_failure || HAS_FAILED.is_match(&row.text);
-    if operation.ending == Some(Ending::Failed) && is_harmed && !is_called_failed {
+    // The row of an interrupted removal has the result of the recovery that has finished it.
+    let until_end = operation.started_at..=truth.end_of_day();
+    let is_finished = verb == Verb::Remove
+        && operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &until_end));
+    if operation.ending == Some(Ending::Failed) && is_harmed && !is_called_failed && !is_finished {
         return Err((Law::SameRow, "lacks the failure of"));
     }
     // The samples can miss a droplet that was only out for a moment.

@@ -71,11 +71,17 @@ fn covers(operation: &Operation, period: &Period) -> bool {
     operation.under_way_at <= *period.start() && *period.end() + WRITE_TIME <= operation.ended_at
 }
 
-/// Returns true if somebody else has deleted the droplets, which the operation has yet to notice.
+/// Returns true if somebody else has deleted the droplets or taken them out, which the operation has yet to notice.
 fn has_lost_its_droplets(operation: &Operation, glance: &Glance, truth: &Truth) -> bool {
     let period = operation.started_at..=glance.at;
-    truth.is_overtaken(operation, &period)
-        && operation.droplets.keys().all(|id| truth.has_happened(Verb::Remove, *id, &period))
+    let is_taken_out = |id: &u64| {
+        let is_of_droplet =
+            |it: &&Operation| it.droplets.contains_key(id) && period.contains(&it.started_at);
+        let mut others = truth.operations.iter().filter(is_of_droplet);
+        operation.verb.is_none() && others.any(|it| it.verb == Some(Verb::TakeOut))
+    };
+    let is_lost = |id: &u64| truth.has_happened(Verb::Remove, *id, &period) || is_taken_out(id);
+    truth.is_overtaken(operation, &period) && operation.droplets.keys().all(is_lost)
 }
 
 /// Returns the parts of the headline, or the lines of `status`, that may be about running work.
@@ -159,7 +165,21 @@ fn find_invented_work<'a>(glance: &'a Glance, truth: &Truth) -> Option<&'a str> 
         // A killed process looks like a slow one until its lock and its reservation expire.
         let was_killed =
             host == CI && truth.kills.iter().any(|at| overlaps(&(*at..=*at + AFTER_KILL), &period));
-        !is_operation && !is_sequence && !was_killed
+        let is_continued = verb == Verb::Add && awaits_own_recovery(host, glance, truth);
+        !is_operation && !is_sequence && !was_killed && !is_continued
+    })
+}
+
+/// Returns true between an addition that has stepped aside and the recovery with which its machine
+/// finishes it.
+fn awaits_own_recovery(host: &str, glance: &Glance, truth: &Truth) -> bool {
+    let own = || truth.operations.iter().filter(|it| it.process.host == host);
+    own().filter(|it| it.verb == Some(Verb::Add) && it.ended_at <= glance.at).any(|addition| {
+        own().any(|later| {
+            let is_recovery = later.verb.is_none() && later.started_at >= glance.at;
+            let is_soon = later.started_at <= addition.ended_at + MINUTE * 5;
+            is_recovery && is_soon && later.droplets == addition.droplets
+        })
     })
 }
 
