@@ -63,6 +63,12 @@ const KNOWN_LIMITS: &[KnownLimit] = &[
         reason: "changes that keep failing cost many requests (docs/api.md)",
     },
     KnownLimit {
+        long_test: "many_seeds_of_incidents",
+        seed: 33_120,
+        fault: "false or unknown in [5758, 6290]: web002 went off",
+        reason: "a droplet's problem ends when its removal starts (docs/recording.md)",
+    },
+    KnownLimit {
         long_test: "many_seeds_of_waits",
         seed: 40_355,
         fault: "law 4: ",

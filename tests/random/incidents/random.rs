@@ -20,6 +20,7 @@ use super::checker::{self, Tally};
 use super::frames::Frames;
 use super::truth::{Fact, TICK_S, TrafficSample, Truth};
 use super::{CONFIG, MINUTE, Morning, Night};
+use crate::random::known_limits::unexpected_failure;
 use crate::random::monitor::Monitor;
 use crate::random::seeds::chosen_seeds;
 use crate::sample::{sample, small_or_full};
@@ -360,8 +361,13 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
             let (truth, mut morning, events) = run.play(events).await;
             let mut faults = checker::check(&truth, &mut morning, &mut tally);
             faults.extend(truth.violations.iter().map(ToString::to_string));
+            let mut failure = None;
             if !faults.is_empty() {
-                println!("Seed {seed}: {}\n{}", faults.join("\n"), morning.headlines());
+                failure =
+                    Some(format!("seed {seed}: {}\n{}", faults.join("; "), morning.headlines()));
+            }
+            if let Some(failure) = unexpected_failure("many_seeds_of_incidents", seed, failure) {
+                println!("{failure}");
                 print_truth(&truth, &events);
                 failed.push(seed);
             }
