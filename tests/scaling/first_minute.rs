@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{CloneSpec, Droplet, DropletId, Health, HookCommand, Nonce};
+use dropscale::cluster::{CloneSpec, Droplet, DropletId, Health, HookCommand, Nonce, OperationTag};
 use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes};
 use dropscale::scaling::{Change, OperationState};
 use dropscale::simulator::{FirstMinute, SshServers, World};
@@ -198,6 +198,25 @@ async fn a_worker_drains_only_after_the_end_of_a_hook_that_has_outlived_its_time
         bench.autoscale(&mut controller, MINUTE * 4).await;
         assert_eq!(bench.names(), [""; 0]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_mark_of_a_run_that_has_ended_hides_no_running_hook() {
+    let mut bench = workers(0, "target.cpu = 90");
+    let slow = FirstMinute { preparation: MINUTE * 10, ..FirstMinute::default() };
+    with_servers(&mut bench, remote_hooks(MINUTE, true), slow);
+    bench.up().await;
+    bench.by_hand("web001", |world, id| {
+        let OperationTag { at, nonce } = super::bench::pending(600);
+        let earlier = format!("dropscale-preparing:{}:{nonce}", at.as_second());
+        world.create_tag(&earlier).and_then(|()| world.tag_droplet(&earlier, id)).unwrap();
+    });
+
+    let mut controller = bench.controller();
+    bench.autoscale(&mut controller, MINUTE * 8).await;
+    assert_eq!(bench.finishing(), ["web001"]);
+    bench.autoscale(&mut controller, MINUTE * 4).await;
+    assert_eq!(bench.names(), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

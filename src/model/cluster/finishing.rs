@@ -34,9 +34,10 @@ impl Droplet {
         self.tags.iter().find_map(|tag| OperationTag::parse_finishing(tag))
     }
 
-    /// The addition whose `clone.prepare` may still start its workers.
-    pub(crate) fn preparing(&self) -> Option<OperationTag> {
-        self.tags.iter().find_map(|tag| OperationTag::parse_preparing(tag))
+    /// The operations whose `clone.prepare` may still start its workers. Each recovery that takes the
+    /// addition over has a mark of its own.
+    pub(crate) fn preparations(&self) -> impl Iterator<Item = OperationTag> {
+        self.tags.iter().filter_map(|tag| OperationTag::parse_preparing(tag))
     }
 
     /// Returns true if the drain command has recently reported it idle.

@@ -42,6 +42,14 @@ fn nothing_is_lost_with_an_api_that_answers_late() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_worker_that_two_recoveries_have_prepared_keeps_its_jobs() {
+    if let Err(broken) = run::start(703_239, false) {
+        panic!("{broken}");
+    }
+}
+
+#[test]
 fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
     assert_eq!(run::remove_last_healthy_clone().unwrap().removed_last_healthy, 1);
 }

@@ -305,13 +305,15 @@ async fn may_be_preparing(
     droplet: &Droplet,
     now: Timestamp,
 ) -> Result<bool, HookError> {
-    let Some(addition) = droplet.preparing() else { return Ok(false) };
-    let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
-
-    match hooks.is_running(droplet, &addition.nonce).await {
-        Err(HookError::CannotRun(_)) if is_long_past => Ok(false),
-        answer => answer,
+    for addition in droplet.preparations() {
+        let is_long_past = has_timeout_long_passed(droplet, &addition, timeout, spec, now);
+        match hooks.is_running(droplet, &addition.nonce).await {
+            Ok(false) => {}
+            Err(HookError::CannotRun(_)) if is_long_past => {}
+            answer => return answer,
+        }
     }
+    Ok(false)
 }
 
 /// Returns true if the last run of `clone.prepare` has had twice its timeout.
@@ -350,7 +352,7 @@ async fn report_idle(
     // Read the droplet again, because the drain command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
     let has_same_operations =
-        droplet.finishing() == asked.finishing() && droplet.preparing() == asked.preparing();
+        droplet.finishing() == asked.finishing() && droplet.preparations().eq(asked.preparations());
     let was_powered_on = asked.is_off() && !droplet.is_off();
     if !has_same_operations || was_powered_on || droplet.is_kept(spec) {
         return Ok(DrainAnswer::Busy);

@@ -61,7 +61,8 @@ pub async fn prepare(
     let Some(preparation) = &work.run.preparation() else {
         return Err(failed(droplet, "`clone.prepare` is not set on this machine"));
     };
-    // The pending tag is the same for every machine that continues this addition.
+    // The pending tag is the same for every machine that continues this addition, unless that has
+    // stepped aside.
     let addition = OperationTag::parse_pending(&clone.tag)
         .unwrap_or_else(|| work.run.operation_tag(work.index));
     let preparing = Preparing { work, droplet, preparation, addition };
