@@ -27,6 +27,9 @@ use crate::sample::{sample, small_or_full};
 /// How many seeds to try.
 const SEEDS: u64 = 300;
 
+/// These take three times as long. `.ci/nightly seeds` tries many more.
+const LATE_SEEDS_IN_CI: u64 = 50;
+
 /// No multiple of five, so that the sample has runs with workers too.
 const SAMPLED_SEEDS_APART: usize = 149;
 
@@ -38,7 +41,7 @@ fn nothing_is_lost_whatever_the_seed() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn nothing_is_lost_with_an_api_that_answers_late() {
-    try_seeds(run::LATE_SEEDS, SEEDS / 2);
+    try_seeds(run::LATE_SEEDS, LATE_SEEDS_IN_CI);
 }
 
 #[test]

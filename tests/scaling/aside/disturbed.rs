@@ -96,7 +96,7 @@ async fn disturb(disturbance: Disturbance, day: Day) -> bool {
     has_hit
 }
 
-async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool) {
+async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool, step: usize) {
     let days = [
         Day::WaitWithoutLock(Remedy::Attach),
         Day::WaitWithoutLock(Remedy::PowerOn),
@@ -107,7 +107,6 @@ async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool) {
     ];
     // The faults take turns, because each run lasts for half an hour.
     for (index, (side, day)) in pairs([SERVICE, PERSON], days).enumerate() {
-        let step = small_or_full(29, 1);
         for number in (1 + index * 5 % step..).step_by(step) {
             let fault = faults[(index + number) % faults.len()].clone();
             if !Box::pin(disturb(Disturbance { side, number, fault, is_killed }, day)).await {
@@ -120,11 +119,31 @@ async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool) {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn nothing_is_left_when_a_request_of_a_remedy_fails() {
-    disturb_each_request(faults(), false).await;
+    disturb_each_request(faults(), false, small_or_full(29, 4)).await;
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn nothing_is_left_when_either_side_of_a_remedy_is_killed() {
-    disturb_each_request(vec![ApiFault::ConnectionLost, ApiFault::ResponseLost], true).await;
+    disturb_each_request(kills(), true, small_or_full(29, 3)).await;
+}
+
+fn kills() -> Vec<ApiFault> {
+    vec![ApiFault::ConnectionLost, ApiFault::ResponseLost]
+}
+
+mod nightly {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes a minute"]
+    async fn nothing_is_left_whichever_request_of_a_remedy_fails() {
+        disturb_each_request(faults(), false, 1).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes a minute"]
+    async fn nothing_is_left_whenever_either_side_of_a_remedy_is_killed() {
+        disturb_each_request(kills(), true, 1).await;
+    }
 }

@@ -457,14 +457,19 @@ async fn disturb(disturbance: Disturbance, day: (&str, Duration)) -> bool {
     has_hit
 }
 
-async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool, step: usize) {
+async fn disturb_each_request(
+    faults: Vec<ApiFault>,
+    is_killed: bool,
+    step: usize,
+    requests_apart: usize,
+) {
     let days = [(BY_ID, WHILE_CREATED), (BY_TAG, WHILE_CHECKED)];
     let sides: Vec<_> = pairs([SERVICE, PERSON], days).collect();
     for (index, (fault, (side, day))) in sample(step, pairs(faults, sides)).enumerate() {
-        let mut number = 1 + index % crate::sample::small_or_full(7, 1);
+        let mut number = 1 + index % requests_apart;
         let at = |number| Disturbance { side, number, fault: fault.clone(), is_killed };
         while Box::pin(disturb(at(number), day)).await {
-            number += crate::sample::small_or_full(7, 1);
+            number += requests_apart;
         }
     }
 }
@@ -472,10 +477,21 @@ async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool, step: usiz
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn no_clone_is_lost_when_a_request_of_stepping_aside_fails() {
-    disturb_each_request(faults(), false, 7).await;
+    disturb_each_request(faults(), false, 1, 4).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_lost_when_either_side_is_killed() {
-    disturb_each_request(vec![ApiFault::ConnectionLost, ApiFault::ResponseLost], true, 3).await;
+    let faults = vec![ApiFault::ConnectionLost, ApiFault::ResponseLost];
+    disturb_each_request(faults, true, 3, crate::sample::small_or_full(7, 1)).await;
+}
+
+mod nightly {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "takes a minute"]
+    async fn no_clone_is_lost_whichever_request_of_stepping_aside_fails() {
+        disturb_each_request(faults(), false, 1, 1).await;
+    }
 }
