@@ -305,6 +305,46 @@ fn what_is_left_out_is_named() {
     assert!(Figures::of(&errors).requests_in_backtest.contains("only names requests in its error"));
 }
 
+#[test]
+fn a_path_in_the_record_of_a_client_or_an_error_handler_is_no_request() {
+    let ends = [ENDS[0], ENDS[8], ENDS[11]];
+    let others = [
+        r#"{"time":"%t","level":"error","msg":"failed","config":{"method":"post","url":"/v1/charges"},"status":503}"#,
+        r#"{"time":"%t","level":"warn","msg":"failed","method":"POST","endpoint":"/v1/charges","status":503}"#,
+        r#"{"time":"%t","level":"info","msg":"call","context":{"method":"POST","uri":"/v1/charges","status":200}}"#,
+    ];
+    for end in ends {
+        for other in others {
+            let figures = Figures::of(&log_with_rare(end, other, 4));
+            let counted = (figures.requests_in_summary, figures.failures_in_summary);
+            assert_eq!(counted, (REQUESTS, Some(3)), "{end}\n{other}");
+        }
+    }
+}
+
+#[test]
+fn whole_urls_only_give_way_to_enough_requests_beside_them() {
+    let end =
+        r#"{"time":"%t","level":"info","method":"GET","url":"https://shop.example%p","status":%s}"#;
+    let with_metrics = Figures::of(&log_with_rare(end, &ENDS[0].replace("%s", "200"), 10));
+    assert_eq!((with_metrics.requests_in_summary, with_metrics.failures_in_summary), (33, Some(3)));
+
+    let logs = [end, ENDS[0]].map(|format| log_of(&[format], 10, false, 1));
+    assert_eq!(summarise(&LogSource::Command(String::new()), logs).total.failed, 6);
+
+    let changed = log_of_two(ENDS[0], end, |number| number > 15);
+    assert_eq!(Figures::of(&changed), Figures::with_failures(Some(3)));
+}
+
+#[test]
+fn a_droplet_that_only_starts_requests_has_served_none() {
+    for (start, end) in [(STARTS[0], ENDS[0]), (STARTS[4], ENDS[8])] {
+        let logs = [&[start][..], &[start, end]].map(|formats| log_of(formats, 10, false, 1));
+        let summary = summarise(&LogSource::Command(String::new()), logs);
+        assert_eq!((summary.total.requests, summary.silent.len()), (REQUESTS, 1), "{start}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
 

@@ -41,6 +41,7 @@ pub struct LineGroup {
     is_in_error_message: bool,
     is_in_warning: bool,
     has_target: bool,
+    field: u16,
     is_check: bool,
 }
 
@@ -61,6 +62,7 @@ impl LineGroup {
             is_in_error_message: request.is_in_error_message,
             is_in_warning: request.is_in_warning,
             has_target: request.has_target,
+            field: request.field,
             is_check: request.may_be_check,
         }
     }
@@ -96,29 +98,36 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
     groups.retain(|group, _| {
         !group.is_check && (has_application_log || group.layer != Layer::Application)
     });
-    remove_calls(&mut groups, Direction::Outgoing);
+    remove_calls(&mut groups);
+    remove_mentions(&mut groups);
     keep_outermost_layers(&mut groups);
-    remove_calls(&mut groups, Direction::Unclear);
 
+    let mut groups = in_each_log(groups, &[forget_wrong_guesses, remove_other_fields]);
+    remove_whole_urls(&mut groups);
+    in_each_log(
+        groups,
+        &[remove_answers, remove_starts, remove_repeats, remove_messages, forget_rare_statuses],
+    )
+}
+
+fn in_each_log(groups: LineGroups, rules: &[fn(&mut LineGroups)]) -> LineGroups {
     let mut by_log = BTreeMap::<NameId, LineGroups>::new();
     for (group, lines) in groups {
         by_log.entry(group.log).or_default().insert(group, lines);
     }
     for log in by_log.values_mut() {
-        forget_wrong_guesses(log);
-        remove_answers(log);
-        remove_starts(log);
-        remove_repeats(log);
-        remove_messages(log);
-        forget_rare_statuses(log);
+        for rule in rules {
+            rule(log);
+        }
     }
     by_log.into_values().flatten().collect()
 }
 
 /// Returns the number of failures in the lines that look like calls to other services.
 pub(super) fn count_failed_calls(groups: &LineGroups) -> usize {
-    let may_be_call =
-        |group: LineGroup| group.direction != Direction::Incoming || group.kind == LineKind::Answer;
+    let may_be_call = |group: LineGroup| {
+        group.direction != Direction::Incoming || group.kind == LineKind::Answer || group.field != 0
+    };
     sum(groups, |group, _| may_be_call(group)).failed
 }
 
@@ -127,14 +136,30 @@ fn sum(groups: &LineGroups, is_included: impl Fn(LineGroup, Counts) -> bool) -> 
     Counts::sum(included.map(|(_, lines)| lines.counts))
 }
 
-/// Removes groups whose requests have other lines too. A droplet without any other lines has another
-/// format, and keeps them.
-fn remove_beside_others(log: &mut LineGroups, is_removed: impl Fn(LineGroup, Counts) -> bool) {
-    let others = log.iter().filter(|(group, lines)| !is_removed(**group, lines.counts));
-    let with_others: BTreeSet<DropletId> = others.map(|(group, _)| group.droplet).collect();
+/// Removes groups whose requests have other lines, on the same droplet and in the same time. Without
+/// those, a group only has another format.
+fn remove_beside(
+    log: &mut LineGroups,
+    is_removed: impl Fn(LineGroup) -> bool,
+    is_other: impl Fn(LineGroup) -> bool,
+) {
+    let mut periods = BTreeMap::<DropletId, [i64; 2]>::new();
+    for (group, lines) in log.iter().filter(|(group, _)| is_other(**group)) {
+        let Some([first, last]) = lines.seconds else { continue };
+        let period = periods.entry(group.droplet).or_insert([first, last]);
+        *period = [period[0].min(first), period[1].max(last)];
+    }
     log.retain(|group, lines| {
-        !is_removed(*group, lines.counts) || !with_others.contains(&group.droplet)
+        let (Some(own), Some(&others)) = (lines.seconds, periods.get(&group.droplet)) else {
+            return true;
+        };
+        !is_removed(*group) || !overlap(own, others)
     });
+}
+
+/// Returns true if at least half of a period lies in another one. A request can take a second.
+fn overlap([first, last]: [i64; 2], [start, end]: [i64; 2]) -> bool {
+    (last.min(end + 1) - first.max(start - 1)) * 2 >= last - first
 }
 
 fn reaches(part: usize, share: f64, whole: usize) -> bool {
@@ -149,21 +174,80 @@ fn has_application_log(groups: &LineGroups) -> bool {
 
 /// Removes the calls to other services, which can have a log of their own. If there is hardly anything
 /// else, they are the requests.
-fn remove_calls(groups: &mut LineGroups, direction: Direction) {
-    let is_surer = |group: LineGroup| {
-        // An application can log the path when a request starts, and the whole URL when it ends.
-        let is_evidence = group.has_status || direction == Direction::Outgoing;
-        group.direction < direction && is_evidence && !group.is_in_warning
-    };
+fn remove_calls(groups: &mut LineGroups) {
+    let is_call = |group: LineGroup| group.direction == Direction::Outgoing;
+    let is_surer = |group: LineGroup| !is_call(group) && !group.is_in_warning;
     let all = sum(groups, |_, _| true).requests;
-    let calls = sum(groups, |group, _| group.direction >= direction).requests;
-    let surer = sum(groups, |group, _| is_surer(group)).requests;
+    let calls = sum(groups, |group, _| is_call(group)).requests;
+    let surer = sum(groups, |group, _| is_surer(group)).with_status;
     let complete = sum(groups, |group, _| is_surer(group) && group.has_target).with_status;
 
-    // A few lines without a path or a status can be about anything, such as a job.
+    // A few lines without a path can be about anything, such as a job.
     if reaches(complete, MIN_SHARE_OF_SURER_RECORDS, all) || surer * MAX_CALLS_PER_REQUEST >= calls
     {
-        groups.retain(|group, _| group.direction < direction);
+        groups.retain(|group, _| !is_call(*group));
+    }
+}
+
+/// Removes the messages that only name a request, unless there is hardly anything else. All droplets are
+/// checked, because one that hangs still writes them.
+fn remove_mentions(groups: &mut LineGroups) {
+    let mentions = sum(groups, |group, _| group.layer == Layer::Mention).requests;
+    let surer = sum(groups, |group, _| group.layer < Layer::Mention).requests;
+    if surer as f64 > mentions as f64 * MIN_SHARE_OF_BUSIEST {
+        groups.retain(|group, _| group.layer != Layer::Mention);
+    }
+}
+
+/// Removes the lines with a whole URL, if there are enough requests besides them. A few lines with a path
+/// can be from another program.
+fn remove_whole_urls(groups: &mut LineGroups) {
+    let is_unclear = |group: LineGroup| group.direction == Direction::Unclear;
+    let is_other = |group: LineGroup| group.direction == Direction::Incoming && group.has_status;
+    let usual = sum(groups, |group, _| is_other(group) && !group.is_in_warning).with_status;
+    let unclear = sum(groups, |group, _| is_unclear(group)).requests;
+    if usual * MAX_CALLS_PER_REQUEST >= unclear {
+        remove_beside(groups, is_unclear, is_other);
+    }
+}
+
+/// Removes the records whose path is in an unusual field, if the log has its requests in another form.
+/// HTTP clients and error handlers put a method and a path into their records too.
+fn remove_other_fields(log: &mut LineGroups) {
+    let mut usual = BTreeMap::<u16, usize>::new();
+    let is_served = |group: &LineGroup| {
+        group.has_status
+            && group.kind != LineKind::Guessed
+            && group.direction == Direction::Incoming
+    };
+    for (group, lines) in log.iter().filter(|(group, _)| is_served(group)) {
+        *usual.entry(group.field).or_default() +=
+            if group.is_in_warning { 0 } else { lines.counts.requests };
+    }
+    // The usual fields are surer, so they may be in fewer lines.
+    let weight = |(field, count): (&u16, &usize)| {
+        if *field == 0 { count * MAX_CALLS_PER_REQUEST } else { *count }
+    };
+    let Some((&best, &count)) = usual.iter().rev().max_by_key(|entry| weight(*entry)) else {
+        return;
+    };
+    if count == 0 {
+        return;
+    }
+
+    // Lines without a path can be the answers to calls, so they may hide no failures.
+    let of_best = sum(log, |group, _| group.field == best);
+    let has_paths =
+        log.keys().any(|group| group.field == best && is_served(group) && group.has_target);
+    for (&field, &usual_lines) in usual.iter().filter(|(field, _)| ![0, best].contains(field)) {
+        let hides_failures = sum(log, |group, _| group.field == field).failed > of_best.failed;
+        if has_paths || usual_lines == 0 || !hides_failures {
+            remove_beside(
+                log,
+                |group| group.field == field,
+                |group| group.field == best && group.has_status,
+            );
+        }
     }
 }
 
@@ -248,7 +332,11 @@ fn remove_answers(log: &mut LineGroups) {
     let others = sum(log, |group, _| group.kind != LineKind::Answer);
     let usual = sum(log, |group, _| group.kind != LineKind::Answer && !group.is_in_warning);
     if usual.has_success() && others.with_status * MAX_CALLS_PER_REQUEST >= answers.requests {
-        remove_beside_others(log, |group, _| group.kind == LineKind::Answer);
+        remove_beside(
+            log,
+            |group| group.kind == LineKind::Answer,
+            |group| group.kind != LineKind::Answer && group.has_status,
+        );
     }
 }
 
@@ -269,7 +357,8 @@ fn remove_starts(log: &mut LineGroups) {
         && reaches(ends.requests, MIN_SHARE_OF_SURER_RECORDS, starts + ends.requests)
         && !log.keys().any(|group| group.kind == LineKind::Access && !group.has_status);
     if has_end_for_each || has_steps {
-        remove_beside_others(log, is_start);
+        // A droplet that hangs has nothing else.
+        log.retain(|group, lines| !is_start(*group, lines.counts));
     }
 }
 
@@ -283,28 +372,10 @@ fn remove_repeats(log: &mut LineGroups) {
     let access = sum(log, |group, _| is_access(group));
     let others = sum(log, |group, _| is_other(group));
     let hides_failures = others.failed > access.failed * MAX_ERROR_MESSAGES_PER_FAILURE;
-    if reaches(others.requests, MIN_SHARE_OF_REPEATS, access.requests)
-        && reaches(access.requests, MIN_SHARE_OF_BUSIEST, others.requests)
-        && !hides_failures
-    {
-        let mut periods = BTreeMap::<DropletId, [i64; 2]>::new();
-        for (group, lines) in log.iter().filter(|(group, _)| is_access(**group)) {
-            let Some([first, last]) = lines.seconds else { continue };
-            let period = periods.entry(group.droplet).or_insert([first, last]);
-            *period = [period[0].min(first), period[1].max(last)];
-        }
-        // Lines from before or after the access log show that the format has changed.
-        log.retain(|group, lines| {
-            let access = periods.get(&group.droplet).copied();
-            !is_other(*group)
-                || !lines.seconds.zip(access).is_some_and(|(own, it)| overlap(own, it))
-        });
+    // A proxy answers some requests itself, so the application can have fewer.
+    if reaches(access.requests, MIN_SHARE_OF_REPEATS, others.requests) && !hides_failures {
+        remove_beside(log, is_other, is_access);
     }
-}
-
-/// Returns true if at least half of a period lies in another one.
-fn overlap([first, last]: [i64; 2], [start, end]: [i64; 2]) -> bool {
-    (last.min(end) - first.max(start)) * 2 >= last - first
 }
 
 /// The records of a log, by whether their status has one of the known names.
@@ -358,8 +429,13 @@ fn remove_messages(log: &mut LineGroups) {
     };
 
     if kinds.are_others_requests() {
-        remove_beside_others(log, |group, _| is_named(group) && !group.has_odd_number());
+        remove_beside(
+            log,
+            |group| is_named(group) && !group.has_odd_number(),
+            |group| !is_named(group),
+        );
     } else if kinds.are_named_requests() {
-        remove_beside_others(log, |group, _| !is_named(group));
+        log.retain(|group, _| is_named(*group) || group.has_status);
+        remove_beside(log, |group| !is_named(group), is_named);
     }
 }

@@ -82,6 +82,8 @@ pub struct RequestFacts {
     /// Whether an application has logged it as a warning or an error, which few of its requests are.
     pub is_in_warning: bool,
     pub has_target: bool,
+    /// A hash of the name of the field with the target, or 0 for a text and for the usual names.
+    pub field: u16,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
     pub kind: LineKind,
@@ -116,9 +118,9 @@ pub enum LineKind {
 pub enum Direction {
     #[default]
     Incoming,
-    /// The record has a whole URL, which a client needs, but servers rarely log.
+    /// The line has a method, a whole URL and a status. A client needs that URL, but some servers log it too.
     Unclear,
-    /// The line has a whole URL but no method, or the format of an HTTP client.
+    /// Any other line with a whole URL, or one in the format of an HTTP client.
     Outgoing,
 }
 

@@ -26,6 +26,7 @@ fn request(target: &str, status: u16) -> LineFacts {
             is_in_error_message: false,
             is_in_warning: false,
             has_target: true,
+            field: 0,
             may_be_check: false,
             kind: LineKind::Named,
             direction: Direction::Incoming,

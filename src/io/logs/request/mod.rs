@@ -69,6 +69,8 @@ pub(crate) struct Request<'a> {
     pub may_be_report: bool,
     /// Whether the line is a record without a message, so that it can only be about its request.
     is_bare_record: bool,
+    /// See [`RequestFacts::field`].
+    field: u16,
     pub kind: LineKind,
     pub direction: Direction,
     /// The layer that the format suggests. The name of a log can tell more.
@@ -171,7 +173,7 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
     let (method, target) = find_target(line).unzip();
     Some(Request {
         kind: if has_custom_format { LineKind::Access } else { LineKind::Named },
-        direction: if is_call(line, target) { Direction::Outgoing } else { Direction::Incoming },
+        direction: direction_of(line, target),
         method: method.map(Cow::from),
         target: target.map(Cow::from),
         status,
@@ -182,16 +184,25 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
 }
 
 /// Recognises the line of an HTTP client. After a path, a call is only the reason why that has failed.
-fn is_call(line: &str, target: Option<&str>) -> bool {
+fn direction_of(line: &str, target: Option<&str>) -> Direction {
     if !line.contains("://") {
-        return false;
+        return Direction::Incoming;
     }
-    let Some((call_start, _)) = CALLS.first(line) else { return false };
-    // A server that logs whole URLs also names its client.
+    let Some((call_start, first_word)) = CALLS.first(line) else { return Direction::Incoming };
+    let follows_path = target.is_some_and(|target| line[..call_start].contains(target));
+    // A server that logs whole URLs usually names its client.
     let is_address =
         |word: &str| word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok();
-    let follows_path = target.is_some_and(|target| line[..call_start].contains(target));
-    !follows_path && !line.split(' ').any(is_address)
+    if follows_path || line.split([' ', '=', '"']).any(is_address) {
+        return Direction::Incoming;
+    }
+
+    let has_method = METHODS.contains(&first_word) || line.contains("method=");
+    if has_method && !line.contains("HTTP Request: ") {
+        Direction::Unclear
+    } else {
+        Direction::Outgoing
+    }
 }
 
 /// Recognises a time in brackets with the fields of a request, in any order.
@@ -342,7 +353,7 @@ impl Request<'_> {
     /// Returns what decides whether the line counts, as far as it tells without its log and its cluster.
     pub fn facts(&self) -> RequestFacts {
         // A client warns of a call that has failed, and is silent about the others.
-        let is_call = self.direction != Direction::Incoming;
+        let is_call = self.direction == Direction::Outgoing;
         let least = if is_call { Severity::Warning } else { Severity::Error };
         #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
         let duration_ms = self.duration_ms.map(|ms| ms as f32);
@@ -353,6 +364,7 @@ impl Request<'_> {
             is_in_error_message: !self.has_server_format && self.level >= Some(least),
             is_in_warning: !self.has_server_format && self.level >= Some(Severity::Warning),
             has_target: self.target.is_some(),
+            field: self.field,
             may_be_check: false,
             kind: self.kind,
             direction: self.direction,
@@ -399,6 +411,7 @@ impl Request<'_> {
             has_custom_format: self.has_custom_format,
             may_be_report: self.may_be_report,
             is_bare_record: self.is_bare_record,
+            field: self.field,
             kind: self.kind,
             direction: self.direction,
             layer: self.layer,

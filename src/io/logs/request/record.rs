@@ -114,7 +114,7 @@ pub(super) fn read_with_time(json: &str) -> (Option<Stamp>, Option<Request<'_>>)
 
 fn visit(json: &str) -> Record<'_> {
     let mut record = Record::default();
-    let reader = ValueReader { field: Field::Root, name: "", record: &mut record };
+    let reader = ValueReader { field: Field::Root, parent: "", name: "", record: &mut record };
     // A long line is cut off, and the fields before the cut still count.
     let _ = reader.deserialize(&mut serde_json::Deserializer::from_str(json));
     record
@@ -125,7 +125,9 @@ fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
     let is_method_named = request.method.is_some() || search.is_method_named();
     let has_route = search.has_route();
     if request.target.is_none() {
+        let field = search.field();
         (request.method, request.target) = search.finish();
+        request.field = if request.target.is_some() { field } else { 0 };
     }
     request.direction = direction_of(&request);
     request.is_bare_record = !has_text;
@@ -164,10 +166,11 @@ fn direction_of(request: &Request) -> Direction {
     if !request.target.as_deref().is_some_and(is_whole_url) {
         return Direction::Incoming;
     }
-    // Google's servers log the whole URL, and so does nginx for a visitor who takes it for a proxy.
-    let describes_visitor =
-        request.address.is_some() && (request.agent.is_some() || request.has_server_format);
-    if describes_visitor && request.status.is_some() {
+    if request.status.is_none() {
+        return Direction::Outgoing;
+    }
+    // Google's servers log the whole URL, and so do some formats of nginx.
+    if request.address.is_some() {
         return Direction::Incoming;
     }
     if request.method.is_some() { Direction::Unclear } else { Direction::Outgoing }
@@ -213,6 +216,8 @@ impl<'a> Visitor<'a> for NameReader {
 /// Puts the value of a field into the record.
 struct ValueReader<'r, 'a> {
     field: Field,
+    /// The name of the object that has this field.
+    parent: &'r str,
     name: &'r str,
     record: &'r mut Record<'a>,
 }
@@ -235,10 +240,10 @@ impl<'a> ValueReader<'_, 'a> {
             }
             Field::Level if request.level.is_none() => request.level = Severity::of_field(&text),
             Field::Other => {
-                let is_target = search.add(self.name, text, false);
+                let is_target = search.add(self.parent, self.name, text, false);
                 request.has_server_format |= is_target && SERVER_TARGETS.contains(&self.name);
             }
-            Field::Nested => _ = search.add(self.name, text, true),
+            Field::Nested => _ = search.add(self.parent, self.name, text, true),
             Field::Status if request.status.is_none() => request.status = text.parse().ok(),
             Field::Duration(_) | Field::PlainDuration => match text.parse() {
                 Ok(number) => self.set_number(number),
@@ -299,7 +304,12 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
             self.record.has_text |= field == Field::Message;
             self.record.has_level |= field == Field::Level;
             self.record.has_error |= field == Field::Error;
-            fields.next_value_seed(ValueReader { field, name: &name, record: self.record })?;
+            fields.next_value_seed(ValueReader {
+                field,
+                parent: self.name,
+                name: &name,
+                record: self.record,
+            })?;
         }
         Ok(())
     }

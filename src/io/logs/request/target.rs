@@ -2,6 +2,9 @@
 //! in many ways. The names decide between several values that could be one.
 
 use std::borrow::Cow;
+use std::hash::{Hash, Hasher};
+
+use fnv::FnvHasher;
 
 use super::METHODS;
 use crate::util::text::find_ignoring_ascii_case;
@@ -43,12 +46,13 @@ pub(super) struct TargetSearch<'a> {
     method_rank: MethodRank,
     target: Option<Cow<'a, str>>,
     target_rank: Option<TargetRank>,
+    field: u16,
 }
 
 impl<'a> TargetSearch<'a> {
     /// Takes a field into account, and returns true if it is the best target so far. A field `is_nested`
     /// if it is in an object of unknown meaning.
-    pub fn add(&mut self, name: &str, value: Cow<'a, str>, is_nested: bool) -> bool {
+    pub fn add(&mut self, parent: &str, name: &str, value: Cow<'a, str>, is_nested: bool) -> bool {
         let has_method_name = strip_ending(name, "method");
         let is_known = match has_method_name {
             Some(_) => METHODS.iter().any(|method| method.eq_ignore_ascii_case(&value)),
@@ -72,7 +76,13 @@ impl<'a> TargetSearch<'a> {
         }
         self.target = Some(value);
         self.target_rank = rank;
+        self.field = if rank == Some(TargetRank::Named) { 0 } else { hash_field(parent, name) };
         true
+    }
+
+    /// Returns a hash of the target's field, which is 0 if that has a certain name.
+    pub fn field(&self) -> u16 {
+        self.field
     }
 
     /// Returns false for a method such as that in `{"action":"DELETE","path":"/tmp/upload"}`.
@@ -91,6 +101,13 @@ impl<'a> TargetSearch<'a> {
         let is_sure = self.method_rank.is_known || self.target_rank == Some(TargetRank::Named);
         (self.method, if is_sure { self.target } else { None })
     }
+}
+
+fn hash_field(parent: &str, name: &str) -> u16 {
+    let mut hasher = FnvHasher::default();
+    (parent, name).hash(&mut hasher);
+    let [low, high, ..] = hasher.finish().to_le_bytes();
+    u16::from_le_bytes([low, high]).max(1)
 }
 
 fn rank_target(name: &str, value: &str, is_nested: bool) -> Option<TargetRank> {

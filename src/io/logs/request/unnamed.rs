@@ -36,7 +36,7 @@ pub(super) fn add_status(request: &mut Request, json: &str, has_error: bool) -> 
     }
     let mut fields: Map<String, Value> = serde_json::from_str(json).ok()?;
     if has_error {
-        fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
+        remove_errors(&mut fields);
         request.status = find_status(&serde_json::to_string(&fields).ok()?);
         if request.status.is_some() {
             return Some(());
@@ -58,6 +58,11 @@ pub(super) fn add_status(request: &mut Request, json: &str, has_error: bool) -> 
     }
     request.may_be_report = true;
     Some(())
+}
+
+fn remove_errors(fields: &mut Map<String, Value>) {
+    fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
+    fields.values_mut().filter_map(Value::as_object_mut).for_each(remove_errors);
 }
 
 fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
