@@ -105,6 +105,17 @@ pub struct Exit {
     pub reads: usize,
 }
 
+impl Exit {
+    /// Returns true if the program has sent fewer requests. Their number depends on the real clock, because
+    /// a longer wait has more polls, and opens the lock.
+    pub fn has_ended_before(&self, at: At) -> bool {
+        match at {
+            At::Read(number) => number > self.reads,
+            At::Change(number) => number > self.changes,
+        }
+    }
+}
+
 /// A simulated cloud, and a folder to run the program in.
 pub struct Harness<'a> {
     pub version: Version,
@@ -175,8 +186,8 @@ impl<'a> Harness<'a> {
         exit
     }
 
-    /// Runs the program with a fault and returns the request that it occurred at. The last reads
-    /// may be missing, since the number of polls varies.
+    /// Runs the program with a fault and returns the request that it occurred at, which the program may
+    /// not have reached.
     pub fn run_with_fault(
         &self,
         command: &[&str],
@@ -189,9 +200,7 @@ impl<'a> Harness<'a> {
         interceptor.fault = None;
         match interceptor.hit.take() {
             Some(request) => Ok((request, exit)),
-            None if matches!(at, At::Read(at) if at > exit.reads) => {
-                Ok(("no request".to_owned(), exit))
-            }
+            None if exit.has_ended_before(at) => Ok(("no request".to_owned(), exit)),
             None => Err(format!("the fault did not occur: {exit:?}")),
         }
     }

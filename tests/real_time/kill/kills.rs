@@ -40,8 +40,8 @@ fn different_kills(setup: &Setup) -> Vec<Kill<'_>> {
 fn kill(harness: &Harness<'_>, kill: &Kill<'_>) -> Result<String, String> {
     let fault = Fault::Kill { is_carried_out: kill.is_carried_out };
     let (request, exit) = harness.run_with_fault(kill.setup.command, kill.at, fault)?;
-    // After its last read the program ends by itself.
-    let is_over = matches!(kill.at, At::Read(at) if at > exit.reads) && exit.code == Some(0);
+    // After its last request the program ends by itself.
+    let is_over = exit.has_ended_before(kill.at) && exit.code == Some(0);
     if exit.code.is_none() || is_over {
         Ok(request)
     } else {
