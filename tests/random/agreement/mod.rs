@@ -104,7 +104,12 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn every_machine_tells_the_same_true_story() {
-    try_seeds((0..8).collect(), try_seed, "many_seeds_of_agreement");
+    let with_removal_after_recovery = [64_280];
+    try_seeds(
+        (0..8).chain(with_removal_after_recovery).collect(),
+        try_seed,
+        "many_seeds_of_agreement",
+    );
 }
 
 mod nightly {

@@ -454,7 +454,8 @@ async fn the_checker_finds_false_causes() {
 fn headlines_are_true_on_random_nights() {
     // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick,
     // the end of the night interrupts an `attach`, and a clone recovers just before the service starts.
-    let rare = [1615, 1841, 1872, 331, 31_288, 92_196];
+    // On the last night, a rollback follows an `attach` within seconds.
+    let rare = [1615, 1841, 1872, 331, 31_288, 92_196, 64_209];
     let with_reboots = FIRST_SEED_WITH_REBOOTS..FIRST_SEED_WITH_REBOOTS + 30;
     check_nights(sample(155, (0..120).chain(rare).chain(with_reboots)));
 }

@@ -9,6 +9,7 @@
 //! that finishes the work on a clone writes one, with the ID of the operation that started that work.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -33,6 +34,9 @@ const MAX_SCALINGS: usize = MAX_ENTRIES + 50;
 /// The code of a failed addition in the records of version 0.14.0. dropscale only reads it, because that
 /// version reports every record with this code as a failure.
 const FAILED_ADDITION: &str = "add";
+
+/// How long a load balancer with the default checks takes to send requests to a droplet that has joined it.
+const ADMISSION_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct WorkRecord {
@@ -427,6 +431,29 @@ impl Observation {
     /// Returns true if the operation of a record has not ended, and still shows signs of life.
     pub fn is_running(&self, record: &WorkRecord) -> bool {
         record.end.is_none() && self.running_operations().any(|nonce| nonce == record.nonce)
+    }
+
+    /// Returns the droplets that were just put back, without a new result of their health check so far.
+    /// The recovery of a command does not wait for one.
+    pub(crate) fn being_admitted(&self) -> BTreeSet<DropletId> {
+        let mut droplets = BTreeSet::new();
+        for (index, record) in self.work_records.iter().enumerate().rev() {
+            if elapsed(record.at, self.at) > ADMISSION_TIME {
+                break;
+            }
+            let follows_command = |id: &&DropletId| {
+                let earlier =
+                    self.work_records[..index].iter().rfind(|it| it.droplets.contains(id));
+                earlier.is_some_and(|it| it.task == Task::Command)
+            };
+            let is_checked = record.end.is_some_and(|end| end.result == WorkResult::Done);
+            match record.task {
+                Task::Attach if !is_checked => droplets.extend(&record.droplets),
+                Task::Recover => droplets.extend(record.droplets.iter().filter(follows_command)),
+                _ => {}
+            }
+        }
+        droplets
     }
 
     /// Returns the operations that have a lock or a reservation.
