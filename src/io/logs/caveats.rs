@@ -9,7 +9,6 @@ use super::notices::{Caveat, Notices};
 use crate::model::cluster::{Observation, Role, elapsed, short_list};
 use crate::model::findings::Level;
 use crate::model::log_summary::{Shortfall, Summary, Suspect};
-use crate::util::amount::plural;
 use std::time::Duration;
 
 const FIND_THE_LOG: &str = "If your access log is elsewhere, name it in the setting logs.files. \
@@ -64,11 +63,6 @@ impl Caveat {
         caveats.extend(Self::of_empty_logs(summary, notices, observation));
         caveats.extend(Self::of_silences(summary, zone));
         caveats.extend(Self::of_late_logs(summary, notices, observation, zone));
-        if summary.failed_calls > 0 {
-            let lines = plural(summary.failed_calls, "failure");
-            let text = format!("Left out: {lines} in lines that look like calls to other services");
-            caveats.push(Self::new(Level::Info, text));
-        }
         caveats
     }
 

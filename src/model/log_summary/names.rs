@@ -21,13 +21,11 @@ struct Entry {
 pub struct Names {
     ids: HashMap<String, NameId>,
     entries: Vec<Entry>,
-    /// The name that was inserted last. Most lines repeat the log and the agent of the previous one.
-    latest: NameId,
 }
 
 impl Default for Names {
     fn default() -> Self {
-        Self { ids: HashMap::new(), entries: vec![Entry::default()], latest: UNNAMED }
+        Self { ids: HashMap::new(), entries: vec![Entry::default()] }
     }
 }
 
@@ -51,13 +49,8 @@ impl Names {
 
     /// Returns the id of a name, and keeps its latest example.
     pub fn insert(&mut self, name: &str, example: &str) -> NameId {
-        let is_repeated = self.latest != UNNAMED && self.name(self.latest.into()) == name;
-        let known = if is_repeated { Some(self.latest) } else { self.find(name) };
-        if let Some(id) = known {
-            self.latest = id;
-            if !example.is_empty() {
-                example.clone_into(&mut self.entries[usize::from(id)].example);
-            }
+        if let Some(id) = self.find(name) {
+            example.clone_into(&mut self.entries[usize::from(id)].example);
             return id;
         }
         let Ok(id) = NameId::try_from(self.entries.len()) else { return UNNAMED };
