@@ -164,6 +164,7 @@ pub fn refusals() -> Vec<Example> {
         Refusal::BackingOff { remaining: MINUTES, failures: 2, class: FailureClass::Health },
         Refusal::ContradictoryLimits { min: 5, max: 4 },
         Refusal::NoneToSpare { droplets: s("web002"), min: 2 },
+        Refusal::NoneToSpareYet { droplets: s("web002") },
         Refusal::NoDrainCommand,
         Refusal::DrainStuck { droplets: droplets() },
         Refusal::LastOfVersion,

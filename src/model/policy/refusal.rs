@@ -1,5 +1,6 @@
 //! Reasons not to start an operation. Decisions, plans and running operations share these values.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -130,6 +131,10 @@ pub enum Refusal {
         droplets: String,
         min: usize,
     },
+    /// Like [`Self::NoneToSpare`], but only until a droplet that was just put back gets requests again.
+    NoneToSpareYet {
+        droplets: String,
+    },
     /// No drain command is set, so it is unknown when a clone has finished its jobs.
     NoDrainCommand,
     /// The removal of these clones is stuck.
@@ -207,6 +212,10 @@ impl ToAdvice for Refusal {
                 advise!("the minimum of {min} is above the maximum of {max}")
             }
             Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min).in_shell(),
+            Self::NoneToSpareYet { droplets } => advise!(
+                "{droplets} cannot be spared yet, because another droplet has only just returned to the \
+                 load balancer. Try again in a minute"
+            ),
             Self::NoDrainCommand => advise!(
                 "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \
          configuration"
@@ -408,6 +417,23 @@ impl ToAdvice for NotReleased {
 }
 
 impl Refusal {
+    /// Refuses if the minimum needs any of these droplets, which have these `names`.
+    pub(crate) fn check_spare(
+        ids: &BTreeSet<DropletId>,
+        names: &str,
+        observation: &Observation,
+        min: usize,
+    ) -> Result<(), Self> {
+        if observation.can_spare_all(ids, min) {
+            return Ok(());
+        }
+        let droplets = names.to_owned();
+        if observation.can_spare_all_soon(ids, min) {
+            return Err(Self::NoneToSpareYet { droplets });
+        }
+        Err(Self::NoneToSpare { droplets, min })
+    }
+
     /// Returns true if a removal is refused because the cluster needs the clone.
     pub(crate) fn needs_clone(&self) -> bool {
         matches!(self, Self::AtMinimum { .. } | Self::MassFailure(_))

@@ -1,6 +1,7 @@
 //! A series only takes out what the cluster can spare, and autoscaling leaves it that room. These
 //! tests have DigitalOcean's metrics: a sample every two minutes, which arrives late.
 
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use dropscale::scaling::Origin;
 use dropscale::scaling::{Change, Outcome, Phase, RollingTask, Selection};
 use dropscale::worker::ReleaseError;
 use futures::FutureExt;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::series::reboot_all;
 use super::watch_for;
@@ -61,7 +62,7 @@ impl Bench {
         let ids: Vec<_> = self.look().await.members.iter().rev().map(|it| it.droplet.id).collect();
         let task = |batch: &[_]| RollingTask {
             droplets: batch.to_vec(),
-            run: Arc::new(|_| std::future::ready(true).boxed()),
+            run: Arc::new(|_| ready(true).boxed()),
         };
         let batches: Vec<_> = ids.chunks(batch_size).map(task).collect();
         self.controller().roll_series(&batches, Arc::new(|_| {})).await
@@ -186,6 +187,22 @@ async fn nothing_scales_down_until_the_series_has_ended() {
         bench.serve_for(MINUTE * 10).await;
         assert_eq!(bench.count(), 2);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_that_only_lacks_a_returning_droplet_advises_to_wait() {
+    let bench = with_spare_droplet().await;
+    sleep(MINUTE * 3).await;
+    let ids: Vec<_> = bench.look().await.members.iter().map(|it| it.droplet.id).collect();
+    assert!(bench.run(Change::Detach(ids[2])).await.outcome.unwrap().is_done());
+    // The command is interrupted while it waits for the health check.
+    timeout(MINUTE / 3, bench.run(Change::Attach(ids[2]))).await.unwrap_err();
+
+    let next = RollingTask { droplets: vec![ids[1]], run: Arc::new(|_| ready(true).boxed()) };
+    let refused = bench.run(Change::Roll(next.clone())).await.outcome.unwrap();
+    assert!(refused.text().plain().ends_with("Try again in a minute"), "{refused:?}");
+    sleep(MINUTE).await;
+    assert!(bench.run(Change::Roll(next)).await.outcome.unwrap().is_done());
 }
 
 #[tokio::test(start_paused = true)]
