@@ -14,12 +14,15 @@ followed=
 # Prints the first time after byte $2 of file $1. Fails for an unknown format.
 time_at() {
   # The first line is skipped, because it may be incomplete. At the first byte, an empty one is added.
-  stamp=$({ [ "$2" -gt 1 ] || echo; tail -c "+$2" "$1"; } 2>/dev/null | head -n 20 | sed -nE '1d
-    s|^[^[]*\[([0-9]{2})/([A-Za-z]{3})/([0-9]{4}):([0-9:]{8} [-+][0-9]{4})\].*|\1 \2 \3 \4|p; t
-    s|^([0-9/]{10} [0-9:]{8}) .*|\1|p; t
-    s|^\{.*"ts":([0-9]{10})[.,].*|@\1|p; t
-    s|^\{.*"@?time[_a-z0-9]*": ?"([-0-9]{10}T[0-9:.]+[-+Z][0-9:]*)".*|\1|p; t
-    s|^\[... (... .. [0-9:]{8})[.0-9]* ([0-9]{4})\].*|\1 \2|p' | head -n 1)
+  stamp=$({ [ "$2" -gt 1 ] || echo; tail -c "+$2" "$1"; } 2>/dev/null | sed -nE '1d
+    s|^[^[]*\[([0-9]{2})/([A-Za-z]{3})/([0-9]{4}):([0-9:]{8} [-+][0-9]{4})\].*|\1 \2 \3 \4|p; t end
+    s|^([0-9/]{10} [0-9:]{8}) .*|\1|p; t end
+    s|^\{.*"ts":([0-9]{10})[.,].*|@\1|p; t end
+    s|^\{.*"@?time[_a-z0-9]*": ?"([-0-9]{10}T[0-9:.]+[-+Z][0-9:]*)".*|\1|p; t end
+    s|^\[... (... .. [0-9:]{8})[.0-9]* ([0-9]{4})\].*|\1 \2|p; t end
+    20!d
+    :end
+    q')
   [ -n "$stamp" ] && date -d "$stamp" +%s 2>/dev/null
 }
 
@@ -27,6 +30,9 @@ time_at() {
 # need not be sent to show a few minutes.
 bisect() {
   low=0 high=$size
+  if [ "$size" -gt 32768 ] && at=$(time_at "$1" 1) && [ "$at" -ge "$2" ]; then
+    high=32768
+  fi
   while [ $((high - low)) -gt 32768 ]; do
     middle=$(((low + high) / 2))
     at=$(time_at "$1" "$middle") || return
@@ -261,7 +267,9 @@ print_parts() {
   printf '%s\n' "$1" | while read -r low last size file; do
     [ -n "$file" ] || continue
     first_line=$((low > 0 ? 2 : 1))
-    if [ "$last" -eq "$size" ]; then
+    if [ "$low" -eq 0 ] && [ "$last" -eq "$size" ]; then
+      print_bytes 0 "$last" "$file"
+    elif [ "$last" -eq "$size" ]; then
       print_bytes "$low" "$last" "$file" | tail -n "+$first_line"
     else
       print_bytes "$low" "$last" "$file" | tail -n "+$first_line" | sed '$d'
@@ -272,8 +280,17 @@ print_parts() {
 
 count_lines() {
   printf '%s\n' "$1" | while read -r low last size file; do
-    [ -z "$file" ] || print_bytes "$low" "$last" "$file"
-  done | wc -l
+    [ -n "$file" ] || continue
+    if [ "$low" -eq 0 ] && [ "$last" -eq "$size" ]; then
+      wc -l <"$file"
+    else
+      print_bytes "$low" "$last" "$file" | wc -l
+    fi
+  done | {
+    sum=0
+    while read -r part; do sum=$((sum + part)); done
+    echo "$sum"
+  }
 }
 
 # Marks each line as one of log $1. Other programs print at the same time once logs are followed.
