@@ -67,12 +67,14 @@ mapfile -t cloud < <(grep -oE '[A-Z_]+=[^ ]+' "$folder/simulator" | tr -d "'")
 part=$((lines / 10))
 log=$folder/nginx/access.log
 mkdir "$folder/nginx"
-generate nginx $part > "$log"
-measure "logs --summary" $part "${cloud[@]}" DROPSCALE_LOG_ROOT="$folder" "$1" logs --summary --on web-base
-if ! grep -q "\"requests\": $part," "$folder/output"; then
-  echo "the summary has not counted $part requests" >&2
-  exit 1
-fi
+for format in traefik nginx; do
+  generate $format $part > "$log"
+  measure "logs --summary of $format" $part "${cloud[@]}" DROPSCALE_LOG_ROOT="$folder" "$1" logs --summary --on web-base
+  if ! grep -q "\"requests\": $part," "$folder/output"; then
+    echo "the summary has not counted $part requests" >&2
+    exit 1
+  fi
+done
 for program; do
   measure "logs, $("$program" --version)" $part "${cloud[@]}" "$program" logs --on web-base --file "$log"
 done

@@ -21,11 +21,28 @@ pub(crate) fn clean(text: &str) -> Cow<'_, str> {
 /// Returns true if a text only has visible ASCII characters and spaces. It uses no iterator, which
 /// would be too slow for a million log lines in our lightly optimised builds.
 pub(crate) fn is_plain_ascii(text: &str) -> bool {
+    const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
+
     let mut rest = text.as_bytes();
+    while let Some((bytes, after)) = rest.split_first_chunk() {
+        // A byte below the space wraps round, and one above `~` reaches 0x80 or is beyond it already.
+        let word = u64::from_le_bytes(*bytes);
+        let outside = word.wrapping_sub(EACH_BYTE * 0x20) | word.wrapping_add(EACH_BYTE) | word;
+        if outside & (EACH_BYTE * 0x80) != 0 {
+            return false;
+        }
+        rest = after;
+    }
     while let [b' '..=b'~', after @ ..] = rest {
         rest = after;
     }
     rest.is_empty()
+}
+
+/// Like `split_once` for an ASCII character, but quick in our lightly optimised builds.
+pub(crate) fn split_at_byte(text: &str, byte: u8) -> Option<(&str, &str)> {
+    let at = memchr::memchr(byte, text.as_bytes())?;
+    Some((&text[..at], &text[at + 1..]))
 }
 
 /// Makes control and invisible characters visible, such as `\x1b`. Tabs stay.
@@ -208,6 +225,16 @@ pub(crate) fn locale(variable: impl Fn(&str) -> Option<String>) -> Option<String
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_other_character_in_any_place_makes_a_text_not_plain() {
+        for character in '\0'..='\u{100}' {
+            for place in 0..20 {
+                let text = format!("{}{character}{}", " ".repeat(place), "~".repeat(19 - place));
+                assert_eq!(is_plain_ascii(&text), matches!(character, ' '..='~'), "{text:?}");
+            }
+        }
+    }
 
     #[test]
     fn characters_that_drive_the_terminal_or_reorder_text_are_removed() {

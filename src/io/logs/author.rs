@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::LogLine;
 use super::request::Request;
-use crate::model::log_summary::{Layer, LineKind};
+use crate::model::log_summary::Layer;
 
 const PROXIES: [&str; 4] = ["nginx", "caddy", "traefik", "haproxy"];
 
@@ -22,12 +22,11 @@ pub(super) fn split_log(line: &LogLine) -> (&str, &str) {
 }
 
 fn split_service(line: &LogLine) -> Option<(&str, &str)> {
+    let [b'a'..=b'z', ..] = line.text.as_bytes() else { return None };
     let (container, rest) = line.text.split_once(' ')?;
     let rest = rest.trim_start().strip_prefix("| ")?;
     let is_in_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
-    if !container.starts_with(|c: char| c.is_ascii_lowercase())
-        || !container.chars().all(is_in_name)
-    {
+    if !container.chars().all(is_in_name) {
         return None;
     }
 
@@ -55,12 +54,11 @@ fn split_service(line: &LogLine) -> Option<(&str, &str)> {
 pub(super) fn layer(line: &LogLine, request: &Request) -> Layer {
     match line.short_source() {
         "nginx" if request.has_custom_format => Layer::Proxy,
-        _ if !request.has_server_format => Layer::Application,
+        _ if !request.has_server_format => request.layer,
         name if PROXIES.contains(&name) => Layer::Proxy,
         "apache2" | "httpd" => Layer::Apache,
-        _ if matches!(request.kind, LineKind::Message | LineKind::Call) => Layer::Application,
         _ if is_behind_proxy(line, request) => Layer::Application,
-        _ => Layer::OtherServer,
+        _ => request.layer,
     }
 }
 

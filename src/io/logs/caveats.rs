@@ -8,7 +8,9 @@ use super::LogOrigin;
 use super::notices::{Caveat, Notices};
 use crate::model::cluster::{Observation, Role, elapsed, short_list};
 use crate::model::findings::Level;
-use crate::model::log_summary::{Shortfall, Summary, Suspect};
+use crate::model::log_summary::{Calls, Shortfall, Summary, Suspect};
+use crate::util::amount::plural;
+use crate::util::text::group_digits;
 use std::time::Duration;
 
 const FIND_THE_LOG: &str = "If your access log is elsewhere, name it in the setting logs.files. \
@@ -63,6 +65,24 @@ impl Caveat {
         caveats.extend(Self::of_empty_logs(summary, notices, observation));
         caveats.extend(Self::of_silences(summary, zone));
         caveats.extend(Self::of_late_logs(summary, notices, observation, zone));
+        caveats.extend(Self::of_calls(summary.calls));
+        caveats
+    }
+
+    fn of_calls(calls: Calls) -> Vec<Self> {
+        let mut caveats = Vec::new();
+        if calls.failures_left_out > 0 {
+            let failures = plural(calls.failures_left_out, "failure");
+            let text = format!("Not counted: {failures} in what look like calls to other services");
+            caveats.push(Self::new(Level::Info, text));
+        }
+        if calls.doubtful > 0 {
+            let text = format!(
+                "{} of the requests may be calls to other services",
+                group_digits(calls.doubtful)
+            );
+            caveats.push(Self::new(Level::Info, text));
+        }
         caveats
     }
 

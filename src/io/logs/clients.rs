@@ -98,6 +98,14 @@ impl BalancerTraits {
     /// Returns the last public address in the forwarding chain, because a visitor can forge the
     /// earlier ones. Cloudflare is skipped, since it appends its client as the load balancer does.
     pub fn client_address(&self, request: &Request) -> Option<ClientAddress> {
+        // Most logs have a single address, for which the iterators would cost more than the rest.
+        if request.forwarded_for.is_none()
+            && let Some(address) = request.address.as_deref().and_then(fold::public_address)
+        {
+            let is_visitor = Some(address) != self.address && !is_of_cloudflare(address);
+            return is_visitor.then_some(ClientAddress { address, forwards: false });
+        }
+
         let mut hops = self.public_hops(request).filter(|address| !is_of_cloudflare(*address));
         let address = hops.next()?;
         Some(ClientAddress { address, forwards: hops.any(|earlier| earlier != address) })

@@ -226,12 +226,8 @@ impl Collector {
             }
         };
 
-        for line in lines {
-            if log.newest.is_none_or(|newest| newest < line.at) {
-                log.newest = Some(line.at);
-            }
-            self.merger.add(line);
-        }
+        log.newest = log.newest.max(lines.iter().map(|line| line.at).max());
+        self.merger.add(lines);
     }
 
     fn take_batch_with_news(&mut self) -> Option<LogBatch> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::author::split_log;
-use super::facts::{LineRules, read_facts};
+use super::facts::{AgentNames, LineRules, read_facts};
 use super::notices::Notices;
 use super::{LogBatch, LogLine, LogNotice, LogOrigin};
 use crate::model::cluster::{DropletId, Health, Observation, Responses};
@@ -46,7 +46,8 @@ impl ParsedBatch {
         });
 
         let count = lines.len().div_ceil(MAX_LINES).max(1);
-        let parse = move |line| ParsedLine { facts: read_facts(&line, &rules), line };
+        let mut agents = AgentNames::default();
+        let parse = move |line| ParsedLine { facts: read_facts(&line, &rules, &mut agents), line };
         let mut lines = lines.into_iter().map(parse);
         (0..count).map(move |_| Self {
             lines: lines.by_ref().take(MAX_LINES).collect(),
@@ -82,8 +83,12 @@ impl Digest {
             self.notices.add(Arc::clone(origin), notice.clone());
         }
 
+        let mut previous = None;
         for ParsedLine { line, facts } in &batch.lines {
-            self.tally.add_droplet(line.origin.id, &line.origin.name);
+            if previous != Some(line.origin.id) {
+                previous = Some(line.origin.id);
+                self.tally.add_droplet(line.origin.id, &line.origin.name);
+            }
             self.tally.add(line.origin.id, line.at, split_log(line).0, facts);
         }
     }

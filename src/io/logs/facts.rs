@@ -1,5 +1,6 @@
 //! Finds what the summary needs in a line: its request, or its error message.
 
+use std::collections::HashMap;
 use std::hash::Hasher;
 
 use fnv::FnvHasher;
@@ -8,11 +9,11 @@ use serde_json::Value;
 use super::author::{layer, split_log};
 use super::clients::{BalancerTraits, Sender};
 use super::formats::{LEVEL_NAMES, MESSAGE_FIELDS, MESSAGE_STARTS};
-use super::request::{Request, find_target, read_request};
+use super::request::{find_target, read_request};
 use super::severity::{is_inside_trace, wrapped_line};
 use super::{LogLine, Severity};
 use crate::model::cluster::{LogSource, Observation};
-use crate::model::log_summary::{LineFacts, Outcome, RequestFacts, fold};
+use crate::model::log_summary::{Layer, LineFacts, Outcome, RequestFacts, fold};
 
 /// The names of the SSH server, which logs the constant login attempts of strangers as errors.
 const SSH_SERVER: [&str; 3] = ["sshd", "sshd-session", "sshd-auth"];
@@ -44,37 +45,54 @@ impl LineRules {
     }
 }
 
-pub(super) fn read_facts(line: &LogLine, rules: &LineRules) -> LineFacts {
+/// The folded names of the agents in a batch of lines. Folding is slow, and visitors share few agents.
+#[derive(Default)]
+pub(super) struct AgentNames(HashMap<String, String>);
+
+impl AgentNames {
+    /// The most agents that are remembered, because a scanner can invent one for each request.
+    const MAX: usize = 1000;
+
+    fn fold(&mut self, agent: &str) -> String {
+        if let Some(name) = self.0.get(agent) {
+            return name.clone();
+        }
+        let name = fold::agent(agent);
+        if self.0.len() < Self::MAX {
+            self.0.insert(agent.to_owned(), name.clone());
+        }
+        name
+    }
+}
+
+pub(super) fn read_facts(line: &LogLine, rules: &LineRules, agents: &mut AgentNames) -> LineFacts {
     if rules.hides_logins && SSH_SERVER.contains(&&*line.source) {
         return LineFacts::default();
     }
 
     let is_error = line.severity == Severity::Error;
     let message = || error_facts(split_log(line).1);
-    let Some(request) = read_request(&line.text).filter(|it| is_served(it, is_error)) else {
+    let Some(request) = read_request(&line.text).filter(|it| it.layer != Layer::Remark) else {
         return if is_error { message() } else { LineFacts::default() };
     };
 
-    let agent = request.agent.as_deref().map(fold::agent);
+    let agent = request.agent.as_deref().map(|agent| agents.fold(agent));
     let sender = rules.balancer.sender(&request, agent.as_deref());
     if sender == Sender::HealthCheck {
         return LineFacts::default();
     }
 
     let client = rules.balancer.client_address(&request);
-    let has_message = is_error && request.has_error_message(&line.text);
-    #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
-    let duration_ms = request.duration_ms.map(|ms| ms as f32);
+    // The journal can give a line the priority of an error, which its status does not explain.
+    let is_unexplained = !request.has_server_format && request.outcome() != Outcome::Failed;
+    let has_message = is_error && (is_unexplained || request.has_error_message(&line.text));
     LineFacts {
         request: Some(RequestFacts {
             layer: layer(line, &request),
-            outcome: Outcome::of_status(request.status),
-            duration_ms,
-            is_in_error_message: has_message && !request.has_server_format,
             may_be_check: sender == Sender::Unsure,
-            kind: request.kind,
             is_forwarded: client.as_ref().is_some_and(|client| client.forwards),
             path_hash: hash_path(request.target.as_deref().unwrap_or_default()),
+            ..request.facts()
         }),
         path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
         agent,
@@ -88,16 +106,6 @@ fn hash_path(target: &str) -> u16 {
     hasher.write(fold::bare_path(target).as_bytes());
     let [low, high, ..] = hasher.finish().to_le_bytes();
     u16::from_le_bytes([low, high])
-}
-
-/// Returns true if the droplet has served the request. An ordinary message can have a status too,
-/// such as an exit status or that of a call to another service.
-fn is_served(request: &Request, is_error: bool) -> bool {
-    if request.has_server_format {
-        return true;
-    }
-    let has_details = request.target.is_some() || request.duration_ms.is_some();
-    has_details && (!is_error || request.status.is_some_and(|status| status >= 500))
 }
 
 fn error_facts(line: &str) -> LineFacts {
@@ -211,7 +219,7 @@ mod tests {
         };
         let address = "192.0.2.9".parse().ok();
         let balancer = BalancerTraits { check_path: Some(check_path.to_owned()), address };
-        read_facts(&line, &LineRules { balancer, hides_logins: true })
+        read_facts(&line, &LineRules { balancer, hides_logins: true }, &mut AgentNames::default())
     }
 
     fn access(path: &str, end: &str) -> String {

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
 
+use memchr::memchr3;
 use regex::bytes::{Captures, Regex, RegexBuilder};
 
 /// Time stamps. Each example means 5 December 2026, 04:12:45.
@@ -95,6 +96,19 @@ pub static SIZES_AT_END: Formats = Formats::new(&[(
     r#"\] \S+ TLSv[\d.]+ \S+ ".*" (?:\d+|-)\s*$"#,
     r#"[05/Dec/2026:04:12:45 +0000] ::1 TLSv1.3 TLS_AES_256_GCM_SHA384 "GET /?q=error HTTP/1.1" 503"#,
 )]);
+
+/// How HTTP clients log their calls to other services.
+pub static CALLS: Formats = Formats::new(&[
+    (
+        r#"\b({method}) "?https?://"#,
+        r#"HTTP Request: GET https://mail.example/send "HTTP/1.1 200 OK""#,
+    ),
+    (
+        r#"\b(https?)://[^\s/"]+:\d+ "{method} /"#,
+        r#"https://mail.example:443 "GET /send HTTP/1.1" 200 5"#,
+    ),
+    (r#"(?:^|\s)(ur[il])="?https?://"#, "url=https://mail.example/send status=200 duration=2ms"),
+]);
 
 /// The methods and targets of requests. Each example has `PUT /cart`.
 pub static TARGETS: Formats = Formats::new(&[
@@ -210,7 +224,7 @@ fn compile(pattern: &str) -> Regex {
 /// Removes colour codes, also as JSON and rsyslog write them.
 pub fn without_colors(text: &str) -> Cow<'_, str> {
     static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b|#033)\[[\d;:]*m"));
-    if !text.contains('\x1b') && !text.contains('\\') && !text.contains('#') {
+    if memchr3(0x1b, b'\\', b'#', text.as_bytes()).is_none() {
         return text.into();
     }
     match COLOR.replace_all(text.as_bytes(), b"") {

@@ -32,7 +32,7 @@ pub fn shorten(line: &str) -> LongLine {
     let inner = wrapped_line(line);
     let line = inner.as_deref().map_or(line, str::trim_end);
 
-    let gist = |line: &str| read_request(line).map(|it| (it.status, it.target.is_some(), it.kind));
+    let gist = |line: &str| read_request(line).map(|it| (it.status, it.layer, it.kind));
     let original = gist(line);
     let keeps_request = |shorter: &str| gist(first_chars(shorter, MAX_LINE_CHARS)) == original;
 

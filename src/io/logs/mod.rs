@@ -33,7 +33,7 @@ mod script;
 mod severity;
 mod stream;
 #[cfg(test)]
-mod summary_tests;
+pub(crate) mod summary_tests;
 mod time;
 
 use std::collections::BTreeSet;
@@ -50,9 +50,7 @@ use jiff::Timestamp;
 pub use notice::LogNotice;
 pub(crate) use notices::{Caveat, Notices};
 pub(crate) use remote::SummaryReader;
-pub(crate) use request::{
-    METHODS, abridge_request, find_target, find_time_after, read_mention, read_request,
-};
+pub(crate) use request::{METHODS, abridge_request, find_target, find_time_after, read_request};
 pub use severity::Severity;
 use tokio::sync::mpsc;
 

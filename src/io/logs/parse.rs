@@ -15,13 +15,14 @@ use super::docker::SplitLines;
 use super::formats::without_colors;
 use super::long_line::{self, LongLine, MAX_LINE_CHARS};
 use super::past::Cut;
-use super::request::{find_time_after, read_request, read_stock_line};
+use super::request::{find_time_after, read_request, read_stock_line, read_timed_record};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
-use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii};
+use crate::model::log_summary::StatusGuesses;
+use crate::util::text::{contains_ignoring_case, escape, is_plain_ascii, split_at_byte};
 use crate::util::zone::split_offset;
 
 /// How long after a line with a time stamp further lines can continue it, as in a stack trace.
@@ -66,6 +67,8 @@ pub struct LineParser {
     split_lines: SplitLines,
     /// For each file that has had lines, whether any had a time. A command has the empty path.
     has_times: BTreeMap<String, bool>,
+    /// For each file or program, what its lines have shown about the numbers that may be statuses.
+    guesses: BTreeMap<String, StatusGuesses>,
     /// The log whose older lines the script has left out, until its first line arrives.
     cut_log: Option<String>,
     /// Notices that came up during parsing and have not been taken yet.
@@ -116,6 +119,7 @@ impl LineParser {
             previous: None,
             split_lines: SplitLines::default(),
             has_times: BTreeMap::new(),
+            guesses: BTreeMap::new(),
             cut_log: None,
             notices: Vec::new(),
             cuts: Vec::new(),
@@ -134,7 +138,9 @@ impl LineParser {
 
     /// Returns the lines in one line of output: a message in the journal can have several.
     pub fn parse(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
-        if let Some((word, value)) = text.strip_prefix(MARK).and_then(|rest| rest.split_once(' ')) {
+        if let Some(rest) = text.strip_prefix(MARK)
+            && let Some((word, value)) = split_at_byte(rest, b' ')
+        {
             return self.parse_mark(word, value);
         }
         // Sampled lines are not shown. The last one with a time reveals the file's time zone.
@@ -220,9 +226,9 @@ impl LineParser {
 
     /// Parses a line of a web server's log, which starts with a path such as `nginx/error.log`.
     fn parse_web_line(&mut self, path_and_text: &str) -> Option<LogLine> {
-        let (path, text) = path_and_text.split_once('\t')?;
-        // `grep` adds the colon.
-        let text = text.strip_prefix(':')?;
+        let (path, text) = split_at_byte(path_and_text, b'\t')?;
+        // `grep` adds a colon.
+        let text = text.get(1..)?;
         let line = self.parse_part(Some(path), text)?;
 
         // The script can start in the middle of an old entry, whose rest would look new.
@@ -284,7 +290,8 @@ impl LineParser {
         // All output of a service has the same priority, so the text counts as well.
         let mut severity = Severity::of_priority(&field_text(&fields.priority));
         if !is_inside_trace(&message) {
-            severity = severity.max(Severity::of_text(&message));
+            let guesses = self.guesses.entry(program.to_string()).or_default();
+            severity = severity.max(Severity::of_any_format(&message, guesses));
         }
 
         let mut lines = Vec::new();
@@ -310,9 +317,10 @@ impl LineParser {
 
         // Most lines are a web server's, so one reading gives both their time and their severity.
         let stock = read_stock_line(text);
-        let stamp = match stock {
-            Some((at, _)) => Some((at, text)),
-            None => split_time(text, now, zone).or_else(|| Some((request_time(text)?, text))),
+        let record = if stock.is_none() { read_timed_record(text) } else { None };
+        let stamp = match (stock, &record) {
+            (Some((at, _)), _) | (_, &Some((at, _))) => Some((at, text)),
+            _ => split_time(text, now, zone).or_else(|| Some((request_time(text)?, text))),
         };
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
@@ -324,8 +332,15 @@ impl LineParser {
         let severity = match stock {
             Some((_, status)) => Severity::of_stock_line(text, status),
             // Docker and syslog add a time to each line of a trace, so that is left out here.
-            None if is_inside_trace(content) => Severity::Info,
-            None => Severity::of_text(text),
+            None if record.is_none() && is_inside_trace(content) => Severity::Info,
+            None => {
+                let guesses =
+                    self.guesses.entry(path.unwrap_or(&self.file).to_owned()).or_default();
+                match &record {
+                    Some((_, Some(request))) => Severity::of_request(request, text, guesses),
+                    _ => Severity::of_any_format(text, guesses),
+                }
+            }
         };
 
         let content = self.shorten(content);

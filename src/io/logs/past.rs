@@ -25,11 +25,18 @@ impl Cut {
     /// Returns true if the log has at least a third of the droplet's requests. A cut in a small
     /// site's log must not shorten the period, which could hide an outage of the main site.
     fn is_of_main_log(&self, lines: &[LogLine]) -> bool {
-        let later = lines.iter().filter(|line| line.at.as_second() >= self.complete_since_s);
-        let of_files =
-            later.filter(|line| line.source.contains('/') && !is_error_log(&line.source));
-        let own = of_files.clone().filter(|line| line.source.ends_with(&self.log)).count();
-        !is_error_log(&self.log) && own * 3 >= of_files.count()
+        let mut own = 0;
+        let mut of_files = 0;
+        for run in runs_of_one_log(lines) {
+            let source = &run[0].source;
+            if source.contains('/') && !is_error_log(source) {
+                let earlier = run.partition_point(|it| it.at.as_second() < self.complete_since_s);
+                let later = run.len() - earlier;
+                of_files += later;
+                own += if source.ends_with(&self.log) { later } else { 0 };
+            }
+        }
+        !is_error_log(&self.log) && own * 3 >= of_files
     }
 
     /// Returns true if the older lines were read as a log of their own, such as `access.1.log` or
@@ -39,7 +46,7 @@ impl Cut {
         const OVERLAP_S: i64 = 5;
 
         let mut last_seconds = BTreeMap::new();
-        for line in lines {
+        for line in runs_of_one_log(lines).filter_map(<[_]>::last) {
             last_seconds.insert(line.source.as_str(), line.at.as_second());
         }
         last_seconds.into_iter().any(|(log, last_s)| {
@@ -48,6 +55,11 @@ impl Cut {
                 && last_s <= self.complete_since_s + OVERLAP_S
         })
     }
+}
+
+/// Groups neighbours from the same log, so that its name need not be examined for each line.
+fn runs_of_one_log(lines: &[LogLine]) -> impl Iterator<Item = &[LogLine]> {
+    lines.chunk_by(|line, next| line.source == next.source)
 }
 
 fn first_word_of_name(path: &str) -> Option<&str> {
@@ -83,7 +95,9 @@ impl PastLines {
             return;
         }
         let is_after_end = matches!(query.end, LogEnd::At(end) if line.at > end);
-        if self.has_web_logs && is_error_log(&line.source) {
+        // Only the lines of other logs are in `lines`, and a comparison is quicker than a search.
+        let continues_log = self.lines.last().is_some_and(|last| last.source == line.source);
+        if self.has_web_logs && !continues_log && is_error_log(&line.source) {
             if !is_after_end {
                 self.add_error(line, query);
             }

@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 
+use memchr::memchr2_iter;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, TRACE_LINES, without_colors};
-use super::request::{ends_with_size, read_stock_line, status_of_record};
+use super::request::{Request, ends_with_size, read_request, read_stock_line};
+use crate::model::log_summary::{LineKind, Outcome, StatusGuesses};
 
 /// How serious a line is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -82,9 +84,11 @@ pub(super) fn is_inside_trace(text: &str) -> bool {
 
 /// Returns false if the fields that follow the status in an access log cannot have a level.
 fn may_state_level(text: &str) -> bool {
-    let is_level_key =
-        |before: &str| ["level", "lvl", "severity", "at"].iter().any(|key| before.ends_with(key));
-    text.contains('{') || text.split('=').any(is_level_key)
+    let bytes = text.as_bytes();
+    memchr2_iter(b'{', b'=', bytes).any(|at| {
+        let is_level_key = |key: &&str| text[..at].ends_with(key);
+        bytes[at] == b'{' || ["level", "lvl", "severity", "at"].iter().any(is_level_key)
+    })
 }
 
 /// Recognises a record of Nextcloud by its fields. Inside a wrapper, their quotes are escaped.
@@ -109,24 +113,29 @@ impl Severity {
     pub(crate) fn of_text(text: &str) -> Self {
         match read_stock_line(text) {
             Some((_, status)) => Self::of_stock_line(text, status),
-            None => Self::of_any_format(text),
+            None => Self::of_any_format(text, &mut StatusGuesses::default()),
         }
     }
 
     /// Judges a line in the stock format of a web server, which has this status.
     pub(super) fn of_stock_line(text: &str, status: u16) -> Self {
         if may_state_level(text) {
-            return Self::of_any_format(text);
+            return Self::of_any_format(text, &mut StatusGuesses::default());
         }
         if status >= 500 { Self::Error } else { Self::Info }
     }
 
-    fn of_any_format(text: &str) -> Self {
+    /// Judges the next line of a log, whose earlier lines have added to `guesses`.
+    pub(super) fn of_any_format(text: &str, guesses: &mut StatusGuesses) -> Self {
         let wrapped = wrapped_line(text);
         let decoded = decode_rsyslog(wrapped.as_deref().map_or(text, str::trim_end));
         let plain = without_colors(&decoded);
         // A wrapper that was cut off is no valid JSON, so it still has its start.
-        Self::of_plain_text(plain.strip_prefix(r#"{"log":""#).unwrap_or(&plain))
+        let text = plain.strip_prefix(r#"{"log":""#).unwrap_or(&plain);
+        match read_request(text) {
+            Some(request) => Self::of_request(&request, text, guesses),
+            None => Self::stated_in(text).unwrap_or_else(|| Self::of_words(text)),
+        }
     }
 
     /// Returns true if a line is an error by its level, and not only by its status.
@@ -134,7 +143,7 @@ impl Severity {
         Self::stated_in(text) == Some(Self::Error)
     }
 
-    fn stated_in(text: &str) -> Option<Self> {
+    pub(super) fn stated_in(text: &str) -> Option<Self> {
         let (_, level) = LEVELS.first(text)?;
         // Nextcloud counts from 0 for debugging to 4 for fatal errors, and syslog the other way round.
         Some(match level {
@@ -145,28 +154,45 @@ impl Severity {
         })
     }
 
-    fn of_plain_text(text: &str) -> Self {
-        if ends_with_size(text) {
+    /// Judges the line that a request is from, and adds it to the `guesses` of its log.
+    pub(super) fn of_request(request: &Request, text: &str, guesses: &mut StatusGuesses) -> Self {
+        if request.status.is_none() && ends_with_size(text) {
             return Self::Info;
         }
-        let stated = Self::stated_in(text);
-        let status = match STATUSES.first(text) {
-            Some((start, code)) => Some((start, code.starts_with('5'))),
-            None => status_of_record(text).map(|code| (0, code >= 500)),
-        };
+        guesses.add(request.kind, request.outcome());
+        let has_status = request.kind != LineKind::Guessed || guesses.are_right();
 
-        let is_server_error = status.is_some_and(|(_, has_failed)| has_failed);
-        if is_server_error && matches!(stated, None | Some(Self::Info)) {
-            return Self::Error;
+        match request.stated_level(text) {
+            None | Some(Self::Info) if has_status && request.outcome() == Outcome::Failed => {
+                Self::Error
+            }
+            Some(stated) => stated,
+            None => Self::of_words_before(request, text),
         }
-        if let Some(stated) = stated {
-            return stated;
-        }
+    }
 
-        let Some((status_start, _)) = status else { return Self::of_words(text) };
-        // Visitors choose the words in a request, so only the text before it counts.
-        let before_request = text[..status_start].split(['"', '/']).next().unwrap_or_default();
-        Self::of_words(before_request)
+    /// Judges a line without a level. Visitors choose the words in a request, so only those before it count.
+    pub(super) fn of_words_before(request: &Request, text: &str) -> Self {
+        if request.status.is_none() {
+            return Self::of_words(text);
+        }
+        let before_request = text.split(['"', '/']).next().unwrap_or_default();
+        if Self::of_words(before_request) == Self::Info {
+            return Self::Info;
+        }
+        let status_start = STATUSES.first(text).map_or(0, |(start, _)| start);
+        Self::of_words(before_request.get(..status_start).unwrap_or(before_request))
+    }
+
+    /// Converts the level of a record. Returns `None` for a digit, whose meaning depends on the program.
+    pub(super) fn of_field(level: &str) -> Option<Self> {
+        if matches!(level, "info" | "INFO" | "30") {
+            return Some(Self::Info);
+        }
+        let mut names = LEVEL_NAMES.iter().flat_map(|names| names.split('|'));
+        let is_known = names.any(|name| name.eq_ignore_ascii_case(level))
+            || level.parse::<u16>().is_ok_and(|number| number >= 10);
+        is_known.then(|| Self::of_level(level))
     }
 
     /// Converts a name, a letter, or a number of syslog, pino or Monolog.

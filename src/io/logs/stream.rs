@@ -176,6 +176,9 @@ impl LogStream<'_> {
     }
 
     async fn next_before(&mut self, deadline: Instant) -> Result<String, StreamEnd> {
+        if let Some(text) = self.output.next_buffered() {
+            return Ok(text);
+        }
         // `timeout_at` ignores its deadline while a line is ready.
         if Instant::now() >= deadline {
             return Err(StreamEnd::Open);

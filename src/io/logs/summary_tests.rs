@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use proptest::prelude::*;
 
 use super::parse::{LineParser, Purpose};
-use super::{Digest, LineRules, LogBatch, LogOrigin, ParsedBatch};
+use super::{Digest, LineRules, LogBatch, LogLine, LogOrigin, ParsedBatch, Severity};
 use crate::model::cluster::{Droplet, LogSource};
 use crate::model::log_summary::{Expected, Summary, Suspect, Topic};
 
@@ -111,13 +111,23 @@ fn output(setup: &Setup, seed: u64, droplet: u64, fault: Option<u16>) -> String 
     output
 }
 
-fn summarise(source: &LogSource, outputs: impl IntoIterator<Item = String>) -> Summary {
+fn parse(source: &LogSource, id: u64, purpose: Purpose, output: &str) -> Vec<LogLine> {
+    let origin = LogOrigin::new(&Droplet::example(id, &format!("web{id}")));
+    let mut parser = LineParser::new(source.clone(), origin, "200 +0000 0").unwrap();
+    parser.purpose = purpose;
+    output.lines().flat_map(|text| parser.parse(text).unwrap()).collect()
+}
+
+/// Returns how many lines `logs` shows as errors.
+pub(crate) fn count_errors(source: &LogSource, output: &str) -> usize {
+    let lines = parse(source, 1, Purpose::Lines, output);
+    lines.iter().filter(|line| line.severity == Severity::Error).count()
+}
+
+pub(crate) fn summarise(source: &LogSource, outputs: impl IntoIterator<Item = String>) -> Summary {
     let mut batch = LogBatch::default();
     for (id, output) in (1..).zip(outputs) {
-        let origin = LogOrigin::new(&Droplet::example(id, &format!("web{id}")));
-        let mut parser = LineParser::new(source.clone(), origin, "200 +0000 0").unwrap();
-        parser.purpose = Purpose::Summary;
-        batch.lines.extend(output.lines().flat_map(|text| parser.parse(text).unwrap()));
+        batch.lines.extend(parse(source, id, Purpose::Summary, &output));
     }
 
     let mut digest = Digest::default();
@@ -249,7 +259,7 @@ fn an_exception_of_rails_is_the_only_row_of_its_entry() {
 }
 
 /// Returns the records that Docker's JSON file has for a line.
-pub(super) fn docker_records(line: &str, at: Timestamp) -> String {
+pub(crate) fn docker_records(line: &str, at: Timestamp) -> String {
     let mut records = String::new();
     for part in format!("{line}\n").as_bytes().chunks(16 * 1024) {
         let log = String::from_utf8_lossy(part);
@@ -410,7 +420,11 @@ fn messages_about_calls_to_a_backend_hide_no_failure() {
 }
 
 /// What applications log about their calls to other services. `%c` is the status of the call.
-const CALLS: [&str; 5] = [
+const CALLS: [&str; 9] = [
+    r#"{"time":"@","level":"warn","url":"https://mail.example/send","status_code":%c}"#,
+    r#"{"time":"@","msg":"outgoing request","method":"POST","url":"https://mail.example/send","status":%c}"#,
+    r#"{"time":"@","msg":"called","method":"POST","uri":"https://mail.example/send","statusCode":%c}"#,
+    r#"{"time":"@","url":"https://mail.example/send","duration":7,"http_status":%c}"#,
     r#"{"time":"@","method":"GET","url":"http://stock.example/a","response_code":%c}"#,
     r#"{"time":"@","method":"GET","url":"https://stock.example/a","Status":%c,"msg":"called"}"#,
     r#"{"time":"@","req":{"method":"GET","url":"/cart"},"err":{"status":%c},"msg":"fell back"}"#,
@@ -447,7 +461,7 @@ proptest! {
 
 #[test]
 fn requests_may_look_like_calls_if_nothing_else_is_logged() {
-    let whole_url = CALLS[0].replace("%c", "%s");
+    let whole_url = CALLS[4].replace("%c", "%s");
     let with_error = r#"{"time":"@","msg":"done","method":"GET","path":"/","code":%s,"error":"x"}"#;
     for format in [&whole_url, with_error] {
         let total = summarise_formats(&[("app_log", format)], 5, 500..600).total;

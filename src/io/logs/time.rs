@@ -1,5 +1,7 @@
 //! Finds the time stamp in a line of a file or command.
 
+use std::iter;
+
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
@@ -224,8 +226,8 @@ pub(super) fn parse_unix(text: &str) -> Option<Timestamp> {
 }
 
 fn nanoseconds(fraction: &str) -> i32 {
-    let digits = fraction.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
-    format!("{digits:0<9.9}").parse().unwrap_or(0)
+    let digits = fraction.bytes().take_while(u8::is_ascii_digit).chain(iter::repeat(b'0'));
+    digits.take(9).fold(0, |number, digit| number * 10 + i32::from(digit - b'0'))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::mem;
 
+use memchr::memchr;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::task::coop::consume_budget;
 
@@ -13,6 +14,9 @@ const MAX_BYTES: usize = MAX_KIB * 1024;
 
 /// How much of the end of a longer output is kept as well.
 const END_BYTES: usize = 8 * 1024;
+
+/// How much is read at once, which is as much as a pipe holds.
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The start of an output.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -98,12 +102,30 @@ pub struct LineReader {
 
 impl LineReader {
     pub fn new(input: impl AsyncRead + Send + Unpin + 'static) -> Self {
-        Self { input: BufReader::new(Box::new(input)), line: Captured::default(), was_cut: false }
+        let input: Box<dyn AsyncRead + Send + Unpin> = Box::new(input);
+        Self {
+            input: BufReader::with_capacity(BUFFER_BYTES, input),
+            line: Captured::default(),
+            was_cut: false,
+        }
     }
 
     /// Returns the next line without its end, or `None` at the end of the output.
     pub async fn next(&mut self) -> Option<String> {
         self.next_part(usize::MAX).await
+    }
+
+    /// Returns the next line if it has been read already, which saves the cost of waiting.
+    pub(crate) fn next_buffered(&mut self) -> Option<String> {
+        if !self.line.bytes.is_empty() {
+            return None;
+        }
+        let bytes = self.input.buffer();
+        let newline = memchr(b'\n', bytes)?;
+        let line = to_text(bytes[..newline].to_vec());
+        self.input.consume(newline + 1);
+        self.was_cut = false;
+        Some(line)
     }
 
     /// Like [`Self::next`], but does not wait for the end of a line that is longer than this.
@@ -117,7 +139,7 @@ impl LineReader {
                 return None;
             }
 
-            if let Some(newline) = find_newline(bytes) {
+            if let Some(newline) = memchr(b'\n', bytes) {
                 self.line.push(&bytes[..newline]);
                 self.input.consume(newline + 1);
                 return Some(self.take_line());
@@ -139,11 +161,7 @@ impl LineReader {
 
     fn take_line(&mut self) -> String {
         self.was_cut = self.line.skipped_bytes > 0;
-        let mut line = mem::take(&mut self.line).bytes;
-        line.pop_if(|last| *last == b'\r');
-        // The strict conversion is several times quicker.
-        String::from_utf8(line)
-            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+        to_text(mem::take(&mut self.line).bytes)
     }
 
     /// Reads the rest of the output.
@@ -156,10 +174,11 @@ impl LineReader {
     }
 }
 
-/// Finds the first newline with the standard library's search, which is fast enough for huge logs.
-fn find_newline(bytes: &[u8]) -> Option<usize> {
-    let length = std::io::BufRead::skip_until(&mut &*bytes, b'\n').ok()?;
-    bytes[..length].ends_with(b"\n").then(|| length - 1)
+fn to_text(mut line: Vec<u8>) -> String {
+    line.pop_if(|last| *last == b'\r');
+    // The strict conversion is several times quicker.
+    String::from_utf8(line)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 #[cfg(test)]

@@ -10,11 +10,12 @@ use jiff::tz::{Offset, TimeZone};
 
 use super::binary::check_line;
 use super::options::{TraceError, TraceOptions};
+use super::report::{is_json, is_one_request};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
-use crate::io::logs::{SplitLines, find_target, find_time_after, read_mention, read_request};
+use crate::io::logs::{SplitLines, find_target, find_time_after, read_request};
 use crate::model::cluster::Sample;
-use crate::model::log_summary::{Layer, LayerCounts};
+use crate::model::log_summary::{GroupLines, LineGroup, RequestFacts, choose_requests};
 use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -25,29 +26,17 @@ const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
 /// The most minutes that a log may cover, which is almost ten years.
 const MAX_MINUTES: usize = 5_000_000;
 
-/// The factor by which messages that mention a request must outnumber the requests with a status to
-/// be counted instead. Fewer may be repeats, but more mean that only failures have a status.
-const MOST_MENTIONS_PER_REQUEST: usize = 10;
-
-/// Who has logged a request.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Author {
-    Layer(Layer),
-    /// A message of the application names the request, but not its outcome.
-    Message,
-}
-
 /// A file in which lines have a time and a request.
 pub struct AccessLog<'a> {
-    pub first_request: Cow<'a, str>,
+    first_request: Cow<'a, str>,
     /// The current time, which supplies the year for dates that lack one.
     now: Timestamp,
 }
 
-/// What one author has written into the file.
+/// The lines of one [`LineGroup`], with their minutes.
 #[derive(Default)]
-struct AuthorLog {
-    lines: usize,
+struct TimedLines {
+    lines: GroupLines,
     requests: RequestCounts,
     names_zone: bool,
 }
@@ -61,13 +50,17 @@ impl<'a> AccessLog<'a> {
         Some(Self { first_request, now })
     }
 
-    /// Returns true for the formats of web servers and proxies. The lines of all others could also
-    /// be the rows of a report.
+    /// Returns true for the formats of web servers and proxies, and for records with a level. The lines
+    /// of all others could also be the rows of a report.
     pub fn is_unmistakable(&self) -> bool {
         let line = &*self.first_request;
         if !line.starts_with('{') {
             let is_of_server = read_request(line).is_some_and(|it| it.has_server_format);
             return is_of_server || find_time_after('[', line).is_some();
+        }
+        // The row of a report has no level. Read as a table, pino's level would pass for 30 requests.
+        if line.contains("\"level\":") && is_one_request(line) {
+            return true;
         }
         if read_request(line).is_some_and(|it| it.may_be_report) {
             return false;
@@ -76,15 +69,21 @@ impl<'a> AccessLog<'a> {
         line.contains("\"request\"") || (has_uri && find_time_after('"', line).is_some())
     }
 
-    /// Returns the requests in each minute. If several layers have logged them, only one counts.
+    /// Returns true if the first request is no row of a report in JSON. A log can mix JSON and text.
+    pub fn has_single_requests(&self) -> bool {
+        let line = self.first_request.trim_start();
+        let is_text = !line.starts_with(['{', '"']) && !is_json(line);
+        is_text || is_one_request(line)
+    }
+
+    /// Returns the requests in each minute. Each counts once, even if it has several lines.
     pub fn read(
         &self,
         reader: impl Read,
         options: &TraceOptions,
     ) -> Result<(Trace, TraceSource), TraceError> {
         let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
-        let mut logs = BTreeMap::new();
-        let mut layers = LayerCounts::default();
+        let mut groups = BTreeMap::new();
         let mut lines = LineCounts::default();
         let mut split_lines = SplitLines::default();
         let mut bytes = Vec::new();
@@ -97,41 +96,47 @@ impl<'a> AccessLog<'a> {
             lines.all += 1;
             check_line(&line, lines.all as u64)?;
             if let Some(line) = split_lines.join("", &line)
-                && let Some((author, at)) = find_request(&line, self.now, Offset::UTC)
+                && let Some((request, at)) = find_request(&line, self.now, Offset::UTC)
             {
-                let log = logs.entry(author).or_insert_with(|| AuthorLog {
+                let group = groups.entry(LineGroup::of(request)).or_insert_with(|| TimedLines {
                     names_zone: self.names_zone(&line),
-                    ..AuthorLog::default()
+                    ..TimedLines::default()
                 });
-                let zone = if log.names_zone { None } else { options.time_zone.as_ref() };
+                let zone = if group.names_zone { None } else { options.time_zone.as_ref() };
                 if let Some(minute) = minute_of(at, zone) {
-                    log.requests.add(minute);
-                    log.lines += 1;
-                    if let Author::Layer(layer) = author {
-                        layers.add(layer);
-                    }
+                    group.requests.add(minute);
+                    group.lines.add(request, at.as_second());
                 }
             }
             bytes.clear();
         }
 
-        let layer = layers.choose().unwrap_or(Layer::Application);
-        let mut log = logs.remove(&Author::Layer(layer)).unwrap_or_default();
-        if let Some(messages) = logs.remove(&Author::Message)
-            && messages.lines > log.lines * MOST_MENTIONS_PER_REQUEST
-        {
-            log = messages;
-        }
-        let AuthorLog { requests, names_zone, .. } = log;
-        lines.requests = log.lines;
+        let counts = groups.iter().map(|(group, timed)| (*group, timed.lines)).collect();
+        let chosen = choose_requests(counts);
+        groups.retain(|group, _| chosen.contains_key(group));
 
+        if groups.is_empty() {
+            return Err(TraceError::new(
+                "this log only names requests in its error messages, so it lacks those that have \
+                 succeeded. Use an access log",
+            ));
+        }
+
+        let mut requests = RequestCounts::default();
+        for group in groups.values() {
+            requests.include(&group.requests);
+            lines.requests += group.lines.counts.requests;
+        }
+
+        let names_zone = groups.values().all(|group| group.names_zone);
         let is_zone_known = names_zone || options.time_zone.is_some();
         let zone = if is_zone_known { TraceZone::Known } else { TraceZone::Assumed };
         Ok((requests.into_trace(zone)?, TraceSource::of_log(lines)))
     }
 
     fn names_zone(&self, line: &str) -> bool {
-        find_request(line, self.now, Offset::UTC) == find_request(line, self.now, Offset::MAX)
+        let time_in = |zone| find_request(line, self.now, zone).map(|(_, at)| at);
+        time_in(Offset::UTC) == time_in(Offset::MAX)
     }
 }
 
@@ -143,20 +148,11 @@ fn minute_of(mut at: Timestamp, zone: Option<&TimeZone>) -> Option<i64> {
     Some(at.as_second().div_euclid(60))
 }
 
-/// Returns who has logged a request, and when. `None` for any other line.
-fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Author, Timestamp)> {
+/// Returns the request in a line, and its time. `None` for any other line.
+fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(RequestFacts, Timestamp)> {
     let line = line.trim_ascii();
-    let Some(request) = read_request(line) else {
-        return Some((Author::Message, read_mention(line)?.time(line, now, zone)?));
-    };
-    let layer = if request.has_server_format {
-        Layer::Proxy
-    } else if request.has_custom_format {
-        Layer::OtherServer
-    } else {
-        Layer::Application
-    };
-    Some((Author::Layer(layer), request.time(line, now, zone)?))
+    let request = read_request(line)?;
+    Some((request.facts(), request.time(line, now, zone)?))
 }
 
 /// Returns an error if most lines name a request. A hint about columns or dates would mislead.
@@ -181,6 +177,12 @@ pub struct RequestCounts(BTreeMap<i64, u32>);
 impl RequestCounts {
     pub fn add(&mut self, minute: i64) {
         *self.0.entry(minute).or_default() += 1;
+    }
+
+    fn include(&mut self, other: &Self) {
+        for (minute, count) in &other.0 {
+            *self.0.entry(*minute).or_default() += count;
+        }
     }
 
     pub fn into_trace(self, zone: TraceZone) -> Result<Trace, TraceError> {

@@ -7,6 +7,8 @@
 //! request. What remains ambiguous is an error that names the option to pass.
 
 mod access_log;
+#[cfg(test)]
+mod agreement_tests;
 mod binary;
 mod calendar;
 mod date;
@@ -138,7 +140,7 @@ fn read_json(
     input.by_ref().take(report::MAX_JSON_BYTES + 1).read_to_end(&mut start)?;
     let table = read_json_table(&start, options);
 
-    let Some(log) = log.filter(|log| report::is_one_request(&log.first_request)) else {
+    let Some(log) = log.filter(AccessLog::has_single_requests) else {
         return table;
     };
     match table {

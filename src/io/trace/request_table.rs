@@ -196,7 +196,8 @@ fn hint_of_numbers(table: &TraceTable, column: usize) -> ColumnHint {
 
     let is_index = column == 0 && title.is_empty() && !table.title(1).is_empty();
     let is_always_one = table.column(column).all(|(_, cell)| parse_any(cell) == Some(1.0));
-    if is_index || is_always_one || ends_with_any(&title, ATTRIBUTES) {
+    let is_id = is_any_of(&title, "user uid");
+    if is_index || is_always_one || is_id || ends_with_any(&title, ATTRIBUTES) {
         return ColumnHint::Nothing;
     }
 

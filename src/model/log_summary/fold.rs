@@ -5,8 +5,10 @@
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
+use memchr::{memchr, memchr2, memchr3, memrchr};
+
 use super::ErrorMessage;
-use crate::util::text::escape;
+use crate::util::text::{escape, is_plain_ascii, split_at_byte};
 
 pub const STATIC_FILES: &str = "static files";
 pub const BROWSERS: &str = "browsers";
@@ -31,7 +33,7 @@ const ROBOT_WORDS: [&str; 5] = ["bot", "spider", "crawl", "headless", "lighthous
 
 /// Returns a short name for a log: the web server in whose folder it was found, or else its file.
 pub fn program(log: &str) -> &str {
-    match log.split_once('/') {
+    match split_at_byte(log, b'/') {
         Some((folder, _)) if WEB_SERVERS.contains(&folder) => folder,
         _ => log.rsplit('/').next().unwrap_or(log),
     }
@@ -39,8 +41,11 @@ pub fn program(log: &str) -> &str {
 
 /// Returns the path of a target, without host and query.
 pub fn bare_path(target: &str) -> &str {
-    let end = target.bytes().position(|byte| matches!(byte, b'?' | b'#' | b';'));
+    let end = memchr3(b'?', b'#', b';', target.as_bytes());
     let path = &target[..end.unwrap_or(target.len())];
+    if let [b'/', ..] = path.as_bytes() {
+        return path;
+    }
     match path.strip_prefix("https://").or_else(|| path.strip_prefix("http://")) {
         Some(with_host) => with_host.find('/').map_or("/", |start| &with_host[start..]),
         None => path,
@@ -50,29 +55,40 @@ pub fn bare_path(target: &str) -> &str {
 /// Returns a name such as `GET /products/*`.
 pub fn path(method: Option<&str>, target: &str) -> String {
     let path = bare_path(target);
-    if let Some((_, extension)) = path.rsplit_once('.')
-        && STATIC_EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known))
+    if let Some(dot) = memrchr(b'.', path.as_bytes())
+        && STATIC_EXTENSIONS.iter().any(|known| path[dot + 1..].eq_ignore_ascii_case(known))
     {
         return STATIC_FILES.to_owned();
     }
 
-    let mut name = method.map_or_default(|method| [method, " "].concat());
+    let mut name = String::with_capacity(MAX_PATH_CHARS / 2);
+    if let Some(method) = method {
+        name.push_str(method);
+        name.push(' ');
+    }
     let start = name.len();
-    for segment in path.split('/').filter(|segment| !segment.is_empty()).take(MAX_SEGMENTS) {
-        name.push('/');
-        name.push_str(&fold_segment(segment));
+    let mut rest = path;
+    let mut segments = 0;
+    while segments < MAX_SEGMENTS && !rest.is_empty() {
+        let segment;
+        (segment, rest) = split_at_byte(rest, b'/').unwrap_or((rest, ""));
+        if !segment.is_empty() {
+            segments += 1;
+            name.push('/');
+            name.push_str(&fold_segment(segment));
+        }
     }
     if name.len() == start {
         name.push('/');
     }
-    printable(&name, MAX_PATH_CHARS)
+    printable(name, MAX_PATH_CHARS)
 }
 
 /// Returns `*` for a number or an id. Letters outside of ASCII are decoded, and the digits of their
 /// codes don't count.
 fn fold_segment(segment: &str) -> Cow<'_, str> {
     let is_id = |digits: usize| digits == segment.len() || digits >= 3;
-    if !segment.contains(['%', '\\']) {
+    if memchr2(b'%', b'\\', segment.as_bytes()).is_none() {
         let digits = segment.bytes().filter(u8::is_ascii_digit).count();
         return if is_id(digits) { "*" } else { segment }.into();
     }
@@ -121,7 +137,7 @@ pub fn agent(text: &str) -> String {
     match program.split(['/', ';', '(', ')', ',', '?']).map(str::trim).find(|it| !it.is_empty()) {
         // Traefik can hide the agents of all requests.
         None | Some("-" | "REDACTED") => NO_AGENT.to_owned(),
-        Some(name) => printable(name, MAX_AGENT_CHARS),
+        Some(name) => printable(name.to_owned(), MAX_AGENT_CHARS),
     }
 }
 
@@ -166,8 +182,8 @@ pub fn message(text: &str) -> ErrorMessage {
     }
 
     ErrorMessage {
-        pattern: printable(&masked.join(" "), MAX_PATTERN_CHARS),
-        example: printable(&words.join(" "), MAX_EXAMPLE_CHARS),
+        pattern: printable(masked.join(" "), MAX_PATTERN_CHARS),
+        example: printable(words.join(" "), MAX_EXAMPLE_CHARS),
     }
 }
 
@@ -219,8 +235,11 @@ fn is_part_of_query(word: &str) -> bool {
 }
 
 /// Escapes and shortens a text. Backticks are replaced, because they mark suggested commands.
-fn printable(text: &str, max_chars: usize) -> String {
-    let mut text = escape(text).replace('`', "'");
+fn printable(text: String, max_chars: usize) -> String {
+    if text.len() <= max_chars && is_plain_ascii(&text) && memchr(b'`', text.as_bytes()).is_none() {
+        return text;
+    }
+    let mut text = escape(&text).replace('`', "'");
     if let Some((end, _)) = text.char_indices().nth(max_chars) {
         text.replace_range(end.., "…");
     }

@@ -6,12 +6,13 @@
 //!
 //! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes for
 //!    each line, with the numbers that `names` gives to those names.
-//! 2. `counted` chooses the requests that count, without their `copies`, and `paths` finds their rows.
+//! 2. `counted` has the requests that `choice` lets count, without their `copies`, and `paths` finds their rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
 //! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date them.
 //!    `sites` tells the busiest site from the others. `traffic` finds a busy client, and `slowness` a slow droplet.
 //! 5. `rows` counts the tables, and `text` has the words.
 
+mod choice;
 mod copies;
 mod counted;
 pub mod fold;
@@ -33,6 +34,7 @@ mod traffic;
 
 use std::time::Duration;
 
+pub use choice::{Calls, GroupLines, LineGroup, StatusGuesses, choose_requests};
 use counted::Counted;
 pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall};
 use jiff::Timestamp;
@@ -71,14 +73,24 @@ pub struct LineFacts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
     pub is_in_error_message: bool,
+    /// Whether an application has logged it as a warning or an error, which few of its requests are.
+    pub is_in_warning: bool,
+    /// Whether the line has the path of its request, and not a whole URL.
+    pub has_path: bool,
+    /// Whether the line has the address or the agent of a client.
+    pub has_client: bool,
+    /// Whether the line has the status 500, with which applications report their own failures.
+    pub may_be_own_failure: bool,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
     pub kind: LineKind,
+    pub direction: Direction,
     /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
     /// A hash of the path before folding, which identifies the same request in another log.
@@ -87,17 +99,31 @@ pub struct RequestFacts {
 
 /// How surely a line is the one that reports a visitor's request. Applications also log their steps
 /// and their calls to other services, each with a method and a target.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LineKind {
-    /// A line in a known format, or a record with a known name for its status.
+    /// A text in the format of a web server, or in one that looks like a custom format of nginx.
+    Access,
+    /// A text in another known format, or a record with a known name for its status.
     #[default]
     Named,
     /// Any other record, such as that of Envoy.
     Unnamed,
     /// Such a record with a text, as applications write it.
     Message,
-    /// Such a record with a whole URL, which a client needs, but servers rarely log.
-    Call,
+    /// A line with a number that may be its status, or else something like a size or an ID.
+    Guessed,
+}
+
+/// Whether a line is about a request that the program has served, or one that it has sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Direction {
+    #[default]
+    Incoming,
+    /// The line has a whole URL, no path at all, or one in an unusual field. HTTP clients write such lines,
+    /// but so do some servers and error handlers.
+    Unclear,
+    /// Such a line with a further sign of a call, such as the message "upstream call".
+    Outgoing,
 }
 
 impl LineFacts {
@@ -112,40 +138,22 @@ pub struct ErrorMessage {
     pub example: String,
 }
 
-/// Who has logged a request. Only one layer of a droplet counts, since a request passes several.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Who has logged a request, the outermost first. Only one layer of a droplet counts, since a request
+/// passes several.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
     Proxy,
     /// Apache, which is a layer of its own because it often runs behind nginx.
     Apache,
     /// An unknown program with the format of a web server.
     OtherServer,
+    #[default]
     Application,
-}
-
-/// How many requests each layer has logged.
-#[derive(Default)]
-pub struct LayerCounts([u32; 4]);
-
-impl LayerCounts {
-    pub fn add(&mut self, layer: Layer) {
-        self.0[layer as usize] += 1;
-    }
-
-    pub fn get(&self, layer: Layer) -> u32 {
-        self.0[layer as usize]
-    }
-
-    /// Returns the outermost layer that the traffic passes, skipping any with only stray requests.
-    pub fn choose(&self) -> Option<Layer> {
-        /// The share of the busiest layer's requests that a layer needs. It is low because an
-        /// application can log several calls to other services for each request.
-        const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
-
-        let least = f64::from(self.0.into_iter().max()?) * MIN_SHARE_OF_BUSIEST;
-        let layers = [Layer::Proxy, Layer::Apache, Layer::OtherServer, Layer::Application];
-        layers.into_iter().find(|layer| f64::from(self.get(*layer)) > least)
-    }
+    /// An application's message that starts with a request but lacks its outcome, as in `INFO GET /cart`.
+    Mention,
+    /// A line that may be about anything with a status, such as a job. The summary reads all sorts of logs
+    /// and ignores it. `backtest` gets a file of traffic, and counts it if there is hardly anything else.
+    Remark,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -201,7 +209,11 @@ impl Counts {
         is_notable(failures, self.with_status)
     }
 
-    fn count(&mut self, outcome: Outcome) {
+    fn has_success(self) -> bool {
+        self.with_status > self.failed + self.unanswered
+    }
+
+    pub fn count(&mut self, outcome: Outcome) {
         self.requests += 1;
         match outcome {
             Outcome::Unknown => return,
@@ -309,6 +321,7 @@ pub struct Place {
 pub struct Summary {
     pub period: Period,
     pub total: Counts,
+    pub calls: Calls,
     /// What explains the failures of the busiest site, or else a busy client.
     pub suspect: Option<Suspect>,
     other_sites: Vec<OtherSite>,
@@ -331,6 +344,7 @@ impl Summary {
         let mut summary = Self {
             period: counted.period,
             total: Counts::of(counted.requests()),
+            calls: counted.calls,
             gaps: Gaps::find(counted, expected),
             silent: silent.map(|droplet| droplet.id).collect(),
             ..Self::default()

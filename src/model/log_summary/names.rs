@@ -21,11 +21,13 @@ struct Entry {
 pub struct Names {
     ids: HashMap<String, NameId>,
     entries: Vec<Entry>,
+    /// The name that was inserted last. Most lines repeat the log and the agent of the previous one.
+    latest: NameId,
 }
 
 impl Default for Names {
     fn default() -> Self {
-        Self { ids: HashMap::new(), entries: vec![Entry::default()] }
+        Self { ids: HashMap::new(), entries: vec![Entry::default()], latest: UNNAMED }
     }
 }
 
@@ -49,8 +51,13 @@ impl Names {
 
     /// Returns the id of a name, and keeps its latest example.
     pub fn insert(&mut self, name: &str, example: &str) -> NameId {
-        if let Some(id) = self.find(name) {
-            example.clone_into(&mut self.entries[usize::from(id)].example);
+        let is_repeated = self.latest != UNNAMED && self.name(self.latest.into()) == name;
+        let known = if is_repeated { Some(self.latest) } else { self.find(name) };
+        if let Some(id) = known {
+            self.latest = id;
+            if !example.is_empty() {
+                example.clone_into(&mut self.entries[usize::from(id)].example);
+            }
             return id;
         }
         let Ok(id) = NameId::try_from(self.entries.len()) else { return UNNAMED };

@@ -1,20 +1,27 @@
-//! Turns a line of an access log into a request, for the summary of the logs and for `backtest`.
+//! Turns a line of an access log into a request. `logs`, its summary and `backtest` all ask
+//! [`read_request`] what a line is, and the last two then let `choose_requests` compare the lines.
 //!
 //! Web servers write millions of lines, so `server` and `record` read their text and their JSON
-//! without patterns. `unnamed` finds a status in JSON that `record` has no name for. All other lines
-//! are tried with the tables in `formats`.
+//! without patterns. In JSON, `target` finds the method and the path by their values, and `unnamed` a
+//! status that `record` has no name for. All other lines are tried with the tables in `formats`. `direction`
+//! recognises calls to other services.
 
+mod direction;
 mod record;
 mod server;
+mod target;
 #[cfg(test)]
 mod tests;
 mod unnamed;
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 
+use direction::direction_of_text;
 use jiff::Timestamp;
 use jiff::tz::Offset;
+use memchr::memmem::Finder;
 pub(super) use record::find as find_record;
 use server::Stamp;
 pub(crate) use server::find_time_after;
@@ -25,9 +32,13 @@ use super::formats::{
 };
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
-use crate::model::log_summary::LineKind;
+use crate::model::log_summary::{Direction, Layer, LineKind, Outcome, RequestFacts};
+use crate::util::text::split_at_byte;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
+
+/// How the names of Caddy's loggers for requests start.
+const CADDY_LOGGER: &str = "\"http.";
 
 /// The name of the logger with which Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
@@ -36,10 +47,11 @@ const CADDY_ERROR: &str = "\"http.log.error";
 const CADDY_ACCESS: &str = "http.log.access";
 
 /// Marks the lines in which Caddy logs its own calls to the application, such as health checks.
-const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
+const CADDY_HANDLER: &str = "\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 pub(crate) struct Request<'a> {
     pub method: Option<Cow<'a, str>>,
     /// The path with its query.
@@ -58,7 +70,14 @@ pub(crate) struct Request<'a> {
     pub has_custom_format: bool,
     /// Whether the line is a record without a known name for the status, as the row of a report is.
     pub may_be_report: bool,
+    /// Whether the line is a record without a message, so that it can only be about its request.
+    is_bare_record: bool,
     pub kind: LineKind,
+    direction: Direction,
+    /// The layer that the format suggests. The name of a log can tell more.
+    pub layer: Layer,
+    /// The level that the line states, if it has been read.
+    level: Option<Severity>,
     stamp: Option<Stamp>,
 }
 
@@ -71,30 +90,56 @@ pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
         None => server::read(line),
     };
     if let Some(request) = known {
-        return Some(request);
+        return Some(request.classify(line));
     }
 
     if let Some(inner) = record.and_then(wrapped_line) {
         return read_request(inner.trim_end()).map(Request::into_owned);
     }
     match without_colors(line) {
-        Cow::Borrowed(line) => read_by_patterns(line),
-        Cow::Owned(line) => read_by_patterns(&line).map(Request::into_owned),
+        Cow::Borrowed(line) => read_text(line),
+        Cow::Owned(line) => read_text(&line).map(Request::into_owned),
+    }
+}
+
+/// Returns the time of a line that is a record in JSON, and the request in its own fields. One reading for
+/// both is several times quicker than the patterns. Returns `None` if the time has an unusual name or format.
+pub(super) fn read_timed_record(line: &str) -> Option<(Timestamp, Option<Request<'_>>)> {
+    if !line.starts_with('{') || is_message_of_caddy(line) {
+        return None;
+    }
+    let (Some(Stamp::Exact(at)), request) = record::read_with_time(line) else { return None };
+    Some((at, request.map(|request| request.classify(line))))
+}
+
+fn read_text(line: &str) -> Option<Request<'_>> {
+    match read_by_patterns(line) {
+        Some(request) => Some(request.classify(line)),
+        None => read_mention(line),
     }
 }
 
 /// Returns the request with which a plain message starts, as in `INFO GET /cart`. A warning or an error
 /// only names the few requests that went wrong.
-pub(crate) fn read_mention(line: &str) -> Option<Request<'_>> {
+fn read_mention(line: &str) -> Option<Request<'_>> {
+    if line.starts_with('{') {
+        return None;
+    }
     let (method, target) = find_target(line)?;
     let (level_at, _) = LEVELS.first(line)?;
     let before = line.get(level_at..line.find(method)?)?.trim_end();
     // After other words, as in `upstream call GET /prices`, it may be any request.
     let starts_message = !before.contains(' ') || before.ends_with(['-', ':', ']']);
-    if !starts_message || line.starts_with('{') || Severity::of_text(line) != Severity::Info {
+    if !starts_message || Severity::stated_in(line) != Some(Severity::Info) {
         return None;
     }
-    Some(Request { method: Some(method.into()), target: Some(target.into()), ..Request::default() })
+    Some(Request {
+        method: Some(method.into()),
+        target: Some(target.into()),
+        layer: Layer::Mention,
+        level: Some(Severity::Info),
+        ..Request::default()
+    })
 }
 
 /// Shortens a web server's line, whose address and time alone would fill a narrow screen.
@@ -111,7 +156,12 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
 }
 
 fn is_message_of_caddy(json: &str) -> bool {
-    json.contains(CADDY_ERROR) || json.contains(CADDY_HANDLER)
+    static LOGGER: LazyLock<Finder> = LazyLock::new(|| Finder::new(CADDY_LOGGER));
+    let starts_with = |start: usize, name: &str| json[start..].starts_with(name);
+    LOGGER.find_iter(json.as_bytes()).any(|start| {
+        starts_with(start, CADDY_ERROR)
+            || (starts_with(start, CADDY_HANDLER) && json[..start].ends_with("\"logger\":"))
+    })
 }
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {
@@ -123,6 +173,8 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
 
     let (method, target) = find_target(line).unzip();
     Some(Request {
+        kind: if has_custom_format { LineKind::Access } else { LineKind::Named },
+        direction: direction_of_text(line, target),
         method: method.map(Cow::from),
         target: target.map(Cow::from),
         status,
@@ -198,9 +250,10 @@ pub(super) fn ends_with_size(line: &str) -> bool {
     line.contains(" TLSv") && SIZES_AT_END.find(line).next().is_some()
 }
 
-/// Returns the status of a request in JSON, whatever its field is called.
-pub(super) fn status_of_record(line: &str) -> Option<u16> {
-    record::read(record::find(line)?)?.status
+/// Recognises a number after the quoted request. It is a size, although some sizes pass for a status.
+fn ends_with_number(line: &str) -> bool {
+    let Some((_, end)) = line.rsplit_once("\" ") else { return false };
+    end.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
 /// Returns the method and the target that a text names.
@@ -228,14 +281,85 @@ fn parse_duration_ms(text: &str) -> Option<f64> {
 /// Returns the method and the target of `GET /cart HTTP/1.1`.
 fn split_request_line(text: &str) -> Option<(&str, &str)> {
     let (method, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_uppercase).count());
-    let rest = rest.strip_prefix(' ')?;
-    if method.is_empty() {
+    if method.is_empty() || rest.as_bytes().first() != Some(&b' ') {
         return None;
     }
-    Some((method, rest.split_once(' ').map_or(rest, |(target, _)| target)))
+    let rest = &rest[1..];
+    Some((method, split_at_byte(rest, b' ').map_or(rest, |(target, _)| target)))
 }
 
 impl Request<'_> {
+    /// Completes what the fields alone do not say.
+    fn classify(mut self, line: &str) -> Self {
+        // A level before a record takes precedence over the one in it.
+        if self.level.is_some() && !line.starts_with('{') {
+            self.level = None;
+        }
+        if self.status.is_none() && ends_with_number(line) && !ends_with_size(line) {
+            self.kind = LineKind::Guessed;
+        }
+
+        if self.has_server_format {
+            let is_of_application =
+                self.kind == LineKind::Message || self.direction != Direction::Incoming;
+            self.layer = if is_of_application { Layer::Application } else { Layer::OtherServer };
+        } else {
+            self.level = self.stated_level(line);
+            self.layer = if self.is_served(line) { Layer::Application } else { Layer::Remark };
+        }
+        if self.warns_of_call() {
+            self.direction = Direction::Outgoing;
+        }
+        self
+    }
+
+    /// Returns true if an application has served the request. An ordinary message can have a status too,
+    /// such as an exit status or that of a call to another service.
+    fn is_served(&self, line: &str) -> bool {
+        if self.target.is_none() && self.duration_ms.is_none() {
+            return false;
+        }
+        // Some applications log every request with a status of 400 or more as an error.
+        let is_complete =
+            self.target.is_some() && (self.duration_ms.is_some() || self.is_bare_record);
+        is_complete
+            || self.outcome() == Outcome::Failed
+            || self.level.unwrap_or_else(|| Severity::of_words_before(self, line))
+                != Severity::Error
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        Outcome::of_status(self.status)
+    }
+
+    /// Returns what decides whether the line counts, as far as it tells without its log and its cluster.
+    pub fn facts(&self) -> RequestFacts {
+        // A client warns of a call that has failed, and is silent about the others.
+        let is_call = self.direction == Direction::Outgoing;
+        let least = if is_call { Severity::Warning } else { Severity::Error };
+        #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
+        let duration_ms = self.duration_ms.map(|ms| ms as f32);
+        RequestFacts {
+            layer: self.layer,
+            outcome: self.outcome(),
+            duration_ms,
+            is_in_error_message: !self.has_server_format && self.level >= Some(least),
+            is_in_warning: !self.has_server_format && self.level >= Some(Severity::Warning),
+            has_path: self.target.as_deref().is_some_and(|it| !target::is_whole_url(it)),
+            has_client: self.has_client(),
+            may_be_own_failure: self.status == Some(500),
+            may_be_check: false,
+            kind: self.kind,
+            direction: self.direction,
+            is_forwarded: false,
+            path_hash: 0,
+        }
+    }
+
+    pub(super) fn stated_level(&self, line: &str) -> Option<Severity> {
+        self.level.or_else(|| Severity::stated_in(line))
+    }
+
     /// Returns the time of the line that this request is from. `zone` applies if it names none.
     pub fn time(&self, line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
         if let Some(stamp) = self.stamp {
@@ -253,7 +377,7 @@ impl Request<'_> {
         // An application's record can have the same fields as that of a web server.
         let may_be_application = !self.has_server_format
             || record::find(line).is_some_and(|json| !json.contains(CADDY_ACCESS));
-        may_be_application && Severity::states_error(line)
+        may_be_application && self.stated_level(line) == Some(Severity::Error)
     }
 
     fn into_owned(self) -> Request<'static> {
@@ -269,7 +393,11 @@ impl Request<'_> {
             has_server_format: self.has_server_format,
             has_custom_format: self.has_custom_format,
             may_be_report: self.may_be_report,
+            is_bare_record: self.is_bare_record,
             kind: self.kind,
+            direction: self.direction,
+            layer: self.layer,
+            level: self.level,
             stamp: self.stamp,
         }
     }

@@ -6,9 +6,13 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
+use super::direction::direction_of_record;
 use super::server::{Stamp, parse_exact_time};
+use super::target::{TargetName, TargetSearch};
 use super::{Request, parse_duration_ms, split_request_line, unnamed};
+use crate::io::logs::Severity;
 use crate::io::logs::time::parse_unix;
+use crate::model::log_summary::LineKind;
 
 /// What a field of a record means.
 #[derive(Clone, Copy, PartialEq)]
@@ -21,10 +25,10 @@ enum Field {
     Request,
     Headers,
     Time,
-    Method,
-    Target,
-    /// A target under a name that web servers use.
-    ServerTarget,
+    Level,
+    Message,
+    /// An error, whose fields are those of a failed call that the request may have survived.
+    Error,
     Status,
     /// A duration, with the milliseconds of its unit.
     Duration(f64),
@@ -33,11 +37,28 @@ enum Field {
     Agent,
     Address,
     ForwardedFor,
+    /// Any other field. Its value can show that it is the method or the target.
+    Other,
+    /// A field in an object of unknown meaning, which can be the method or the target too.
+    Nested,
 }
+
+/// The names that web servers have for the target.
+const SERVER_TARGETS: [&str; 3] = ["uri", "request_uri", "RequestPath"];
 
 impl Field {
     fn named(name: &str, parent: Self) -> Option<Self> {
         let field = match name {
+            "msg" | "message" | "@m" | "@mt" if parent != Self::Headers => Self::Message,
+            "event" if parent == Self::Root => Self::Message,
+            "err" | "error" | "exception" => Self::Error,
+            "level" | "Level" | "log.level" | "levelname" | "level_name" | "lvl" | "severity"
+            | "@l"
+                if parent != Self::Headers =>
+            {
+                Self::Level
+            }
+            _ if matches!(parent, Self::Other | Self::Nested | Self::Message) => Self::Nested,
             "User-Agent" | "user-agent" | "user_agent" | "userAgent" | "http_user_agent"
             | "request_User-Agent" | "agent" | "ua" => Self::Agent,
             "X-Forwarded-For"
@@ -55,9 +76,6 @@ impl Field {
             "req" | "res" | "response" | "http" | "httpRequest" => Self::Group,
             "request" => Self::Request,
             "headers" => Self::Headers,
-            "method" | "request_method" | "requestMethod" | "RequestMethod" => Self::Method,
-            "path" | "url" | "requestUrl" => Self::Target,
-            "uri" | "request_uri" | "RequestPath" => Self::ServerTarget,
             "status" | "statusCode" | "status_code" | "http_status" | "DownstreamStatus" => {
                 Self::Status
             }
@@ -68,7 +86,7 @@ impl Field {
             "remote_addr" | "remote_ip" | "client_ip" | "remoteAddress" | "ClientHost" | "ip" => {
                 Self::Address
             }
-            _ => return None,
+            _ => Self::Other,
         };
         Some(field)
     }
@@ -76,65 +94,126 @@ impl Field {
 
 /// Returns the record in a line. Docker and Compose write a time or a name before it.
 pub(in crate::io::logs) fn find(line: &str) -> Option<&str> {
-    if line.starts_with('{') {
-        return Some(line);
-    }
-    if !line.ends_with('}') {
-        return None;
+    match line.as_bytes() {
+        [b'{', ..] => return Some(line),
+        [.., b'}'] => {}
+        _ => return None,
     }
     let (before, record) = line.split_at(line.find("{\"")?);
     (!before.contains('"')).then_some(record)
 }
 
 pub(super) fn read(json: &str) -> Option<Request<'_>> {
-    let mut request = Request::default();
-    let reader = ValueReader { field: Field::Root, request: &mut request };
+    complete(visit(json), json)
+}
+
+/// Returns the time of any record, and its request if it has one.
+pub(super) fn read_with_time(json: &str) -> (Option<Stamp>, Option<Request<'_>>) {
+    let record = visit(json);
+    (record.request.stamp, complete(record, json))
+}
+
+fn visit(json: &str) -> Record<'_> {
+    let mut record = Record::default();
+    let reader = ValueReader { field: Field::Root, parent: "", name: "", record: &mut record };
     // A long line is cut off, and the fields before the cut still count.
     let _ = reader.deserialize(&mut serde_json::Deserializer::from_str(json));
+    record
+}
+
+fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
+    let Record { mut request, search, message, has_text, has_error, has_level } = record;
+    let is_method_named = request.method.is_some() || search.is_method_named();
+    let mut name = TargetName::Usual;
+    if request.target.is_none() {
+        name = search.name();
+        (request.method, request.target) = search.finish();
+    }
+    request.is_bare_record = !has_text;
 
     if request.status.is_none() && request.method.is_some() && request.target.is_some() {
-        return unnamed::add_status(request, json);
+        request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
+        unnamed::add_status(&mut request, json, has_error)?;
+        // A message without a status only mentions its request.
+        if request.status.is_none() && (has_text || !is_method_named) {
+            return None;
+        }
+        // Some loggers put all fields into an object, where the status still has its known name.
+        if name != TargetName::Usual && request.status.is_some() && !request.may_be_report {
+            request.kind = LineKind::Named;
+        }
+    } else if !has_valid_status(&request) {
+        return None;
     }
-    match request.status? {
-        100..600 => Some(request),
-        0 if request.target.is_some() => Some(request),
-        0..100 if request.has_server_format => Some(request),
-        _ => None,
+    request.direction = direction_of_record(&request, name, &message, json);
+
+    // Without a message, no text can state a level either. That saves the search for one.
+    if !has_level && !has_text {
+        request.level = Some(Severity::Info);
+    }
+    Some(request)
+}
+
+/// Returns true for an HTTP status, and for the numbers that servers log if there was no response.
+fn has_valid_status(request: &Request) -> bool {
+    match request.status {
+        Some(100..600) => true,
+        Some(0) if request.target.is_some() => true,
+        Some(0..100) => request.has_server_format,
+        _ => false,
     }
 }
 
-/// Looks up what a key means, given the kind of object that contains it.
-struct NameReader(Field);
+/// What the fields of a record have shown so far.
+#[derive(Default)]
+struct Record<'a> {
+    request: Request<'a>,
+    search: TargetSearch<'a>,
+    message: Cow<'a, str>,
+    has_text: bool,
+    has_error: bool,
+    has_level: bool,
+}
+
+/// Reads a key, and only copies it if it has escapes.
+struct NameReader;
 
 impl<'a> DeserializeSeed<'a> for NameReader {
-    type Value = Option<Field>;
+    type Value = Cow<'a, str>;
 
     fn deserialize<D: Deserializer<'a>>(self, input: D) -> Result<Self::Value, D::Error> {
         input.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for NameReader {
-    type Value = Option<Field>;
+impl<'a> Visitor<'a> for NameReader {
+    type Value = Cow<'a, str>;
 
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
         f.write_str("a name")
     }
 
+    fn visit_borrowed_str<E>(self, name: &'a str) -> Result<Self::Value, E> {
+        Ok(name.into())
+    }
+
     fn visit_str<E>(self, name: &str) -> Result<Self::Value, E> {
-        Ok(Field::named(name, self.0))
+        Ok(name.to_owned().into())
     }
 }
 
-/// Puts the value of a field into the request.
+/// Puts the value of a field into the record.
 struct ValueReader<'r, 'a> {
     field: Field,
-    request: &'r mut Request<'a>,
+    /// The name of the object that has this field.
+    parent: &'r str,
+    name: &'r str,
+    record: &'r mut Record<'a>,
 }
 
 impl<'a> ValueReader<'_, 'a> {
     fn set_text(self, text: Cow<'a, str>) {
-        let request = self.request;
+        let Record { request, search, message, .. } = &mut *self.record;
         match self.field {
             // Django logs a Python object such as `<socket …>` as `request`, not a request line.
             Field::Request if !text.starts_with('<') => {
@@ -148,14 +227,16 @@ impl<'a> ValueReader<'_, 'a> {
                 let at = parse_exact_time(&text).or_else(|| parse_unix(&text));
                 request.stamp = at.map(Stamp::Exact);
             }
-            Field::Method => request.method = Some(text),
-            Field::Target | Field::ServerTarget if request.target.is_none() => {
-                request.has_server_format |= self.field == Field::ServerTarget;
-                request.target = Some(text);
+            Field::Level if request.level.is_none() => request.level = Severity::of_field(&text),
+            Field::Message => *message = text,
+            Field::Other => {
+                let is_target = search.add(self.parent, self.name, text, false);
+                request.has_server_format |= is_target && SERVER_TARGETS.contains(&self.name);
             }
+            Field::Nested => _ = search.add(self.parent, self.name, text, true),
             Field::Status if request.status.is_none() => request.status = text.parse().ok(),
             Field::Duration(_) | Field::PlainDuration => match text.parse() {
-                Ok(number) => Self { field: self.field, request }.set_number(number),
+                Ok(number) => self.set_number(number),
                 Err(_) => request.duration_ms = parse_duration_ms(&text),
             },
             Field::Agent => request.agent = Some(text),
@@ -167,13 +248,13 @@ impl<'a> ValueReader<'_, 'a> {
 
     fn set_number(self, number: f64) {
         let unit_ms = match self.field {
-            Field::Time => return self.set_text(number.to_string().into()),
+            Field::Time | Field::Level => return self.set_text(number.to_string().into()),
             Field::Duration(unit_ms) => unit_ms,
-            Field::PlainDuration if self.request.has_server_format => 1e3,
+            Field::PlainDuration if self.record.request.has_server_format => 1e3,
             Field::PlainDuration => 1.0,
             _ => return,
         };
-        self.request.duration_ms = Some(number * unit_ms);
+        self.record.request.duration_ms = Some(number * unit_ms);
     }
 }
 
@@ -193,17 +274,32 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
     }
 
     fn visit_map<M: MapAccess<'a>>(self, mut fields: M) -> Result<(), M::Error> {
-        if self.field == Field::Headers && self.request.agent.is_none() {
+        if self.field == Field::Headers && self.record.request.agent.is_none() {
             // The log records headers, so the agent is empty unless `User-Agent` follows.
-            self.request.agent = Some("".into());
+            self.record.request.agent = Some("".into());
         }
-        while let Some(field) = fields.next_key_seed(NameReader(self.field))? {
-            match field {
-                Some(field) => {
-                    fields.next_value_seed(ValueReader { field, request: self.request })?;
-                }
-                None => _ = fields.next_value::<IgnoredAny>()?,
-            }
+        let is_skipped = match self.field {
+            Field::Other | Field::Nested => unnamed::is_from_visitor(self.name),
+            field => field == Field::Error,
+        };
+        if is_skipped {
+            return IgnoredAny.visit_map(fields).map(drop);
+        }
+
+        while let Some(name) = fields.next_key_seed(NameReader)? {
+            let Some(field) = Field::named(&name, self.field) else {
+                fields.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            self.record.has_text |= field == Field::Message;
+            self.record.has_level |= field == Field::Level;
+            self.record.has_error |= field == Field::Error;
+            fields.next_value_seed(ValueReader {
+                field,
+                parent: self.name,
+                name: &name,
+                record: self.record,
+            })?;
         }
         Ok(())
     }
@@ -229,10 +325,10 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
 
     fn visit_u64<E>(self, number: u64) -> Result<(), E> {
         if self.field == Field::Status {
-            self.request.status = number.try_into().ok();
+            self.record.request.status = number.try_into().ok();
         } else if self.field == Field::PlainDuration {
             // A whole number is in milliseconds, because seconds would have a fraction.
-            self.request.duration_ms = Some(number as f64);
+            self.record.request.duration_ms = Some(number as f64);
         } else {
             self.set_number(number as f64);
         }

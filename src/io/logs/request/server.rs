@@ -6,11 +6,13 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
+use memchr::{memchr, memchr_iter, memrchr};
 
 use super::{
     Request, find_status, find_target, is_level, parse_duration_ms, split_request_line,
     starts_with_level,
 };
+use crate::model::log_summary::LineKind;
 use crate::util::zone::split_offset;
 
 const MONTHS: [&[u8; 3]; 12] = [
@@ -34,7 +36,12 @@ impl Stamp {
 
 pub(super) fn read(line: &str) -> Option<Request<'_>> {
     let (before, stamp, after) = split_at_stamp(line).or_else(|| split_at_iso_time(line))?;
-    let mut request = Request { has_server_format: true, stamp: Some(stamp), ..Request::default() };
+    let mut request = Request {
+        has_server_format: true,
+        kind: LineKind::Access,
+        stamp: Some(stamp),
+        ..Request::default()
+    };
 
     if read_common(after, &mut request).is_some() {
         request.address = find_client(before).map(Cow::from);
@@ -81,14 +88,21 @@ fn without_last_word(text: &str) -> &str {
 
 /// Returns the time and the status of a line that starts exactly as in the stock format.
 pub(in crate::io::logs) fn read_stock_line(line: &str) -> Option<(Timestamp, u16)> {
-    let is_in_address = |c: char| c.is_ascii_hexdigit() || c == '.' || c == ':';
-    let after_address = line.strip_prefix(is_in_address)?.trim_start_matches(is_in_address);
+    let mut after_address = line.as_bytes();
+    while let [b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F' | b'.' | b':', rest @ ..] = after_address {
+        after_address = rest;
+    }
+    if after_address.len() == line.len() {
+        return None;
+    }
+    let after_address = &line[line.len() - after_address.len()..];
     let (Stamp::Exact(at), rest) = split_stamp(after_address.strip_prefix(" - - [")?)? else {
         return None;
     };
     let (request_line, rest) = split_quoted(rest.strip_prefix("] ")?)?;
     let (status, _) = split_status(rest)?;
-    request_line.contains(" HTTP/").then_some((at, status))
+    let protocol = &request_line[memrchr(b' ', request_line.as_bytes())?..];
+    protocol.starts_with(" HTTP/").then_some((at, status))
 }
 
 /// Finds a time with a zone after this character, as in brackets or in a string of JSON.
@@ -106,7 +120,7 @@ pub(super) fn parse_exact_time(text: &str) -> Option<Timestamp> {
 
 /// Returns the time in brackets, with the texts before and after it.
 fn split_at_stamp(line: &str) -> Option<(&str, Stamp, &str)> {
-    for (start, _) in line.match_indices('[') {
+    for start in memchr_iter(b'[', line.as_bytes()) {
         let inside = &line[start + 1..];
         if let Some((stamp, rest)) = split_stamp(inside) {
             return Some((&line[..start], stamp, rest.strip_prefix(']')?.trim_ascii_start()));
@@ -143,10 +157,14 @@ fn split_stamp(text: &str) -> Option<(Stamp, &str)> {
         _ => None,
     };
     let month_name = [bytes[3], bytes[4], bytes[5]];
-    let (month, _) = (1..).zip(MONTHS).find(|(_, name)| **name == month_name)?;
+    let month = i8::try_from(MONTHS.iter().position(|name| **name == month_name)?).ok()? + 1;
     let year = i16::from(pair(7)?) * 100 + i16::from(pair(9)?);
     let local = DateTime::new(year, month, pair(0)?, pair(12)?, pair(15)?, pair(18)?, 0).ok()?;
 
+    // Nearly all droplets use UTC, and parsing that offset would take longer than the rest.
+    if let [b' ', b'+', b'0', b'0', b'0', b'0', b']', ..] = rest.as_bytes() {
+        return Some((Stamp::Exact(Offset::UTC.to_timestamp(local).ok()?), &rest[6..]));
+    }
     if let Some((zone, rest)) = rest.strip_prefix(' ').and_then(split_offset) {
         return Some((Stamp::Exact(zone.to_timestamp(local).ok()?), rest));
     }
@@ -226,21 +244,27 @@ fn read_haproxy<'a>(before: &'a str, after: &'a str, request: &mut Request<'a>) 
 
 /// Splits a text after the quoted field at its start. Apache writes a quote in it as `\"`.
 fn split_quoted(text: &str) -> Option<(&str, &str)> {
-    let inside = text.strip_prefix('"')?;
-    for (end, _) in inside.match_indices('"') {
-        let field = &inside[..end];
-        let backslashes = field.bytes().rev().take_while(|byte| *byte == b'\\').count();
-        if backslashes.is_multiple_of(2) {
-            return Some((field, inside[end + 1..].trim_ascii_start()));
+    let [b'"', ..] = text.as_bytes() else { return None };
+    let mut end = 0;
+    loop {
+        end += 1 + memchr(b'"', &text.as_bytes()[end + 1..])?;
+        let mut before = &text.as_bytes()[..end];
+        while let [rest @ .., b'\\', b'\\'] = before {
+            before = rest;
+        }
+        if before.last() != Some(&b'\\') {
+            return Some((&text[1..end], text[end + 1..].trim_ascii_start()));
         }
     }
-    None
 }
 
 fn split_status(text: &str) -> Option<(u16, &str)> {
     let (word, rest) = split_word(text);
-    let status = word.parse().ok()?;
-    (word.len() == 3 && status < 600).then_some((status, rest))
+    let [hundreds @ b'0'..=b'5', tens @ b'0'..=b'9', ones @ b'0'..=b'9'] = *word.as_bytes() else {
+        return None;
+    };
+    let digit = |byte: u8| u16::from(byte - b'0');
+    Some((digit(hundreds) * 100 + digit(tens) * 10 + digit(ones), rest))
 }
 
 fn split_word(text: &str) -> (&str, &str) {

@@ -2,6 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::io::logs::Severity;
+use crate::io::logs::formats::CALLS;
 
 const START: &str = "192.0.2.7 - - [05/Dec/2026:04:12:45 +0100]";
 
@@ -24,6 +25,9 @@ fn each_format_reads_its_example() {
     for line in SIZES_AT_END.examples() {
         assert_eq!(read_request(line).unwrap().status, None, "{line}");
         assert_eq!(Severity::of_text(line), Severity::Info, "{line}");
+    }
+    for line in CALLS.examples() {
+        assert_eq!(read_request(line).unwrap().direction, Direction::Outgoing, "{line}");
     }
     for line in TARGETS.examples() {
         assert_eq!(find_target(line), Some(("PUT", "/cart")), "{line}");
@@ -86,6 +90,43 @@ fn the_fields_of_json_are_read() {
         (r#"{"log":"@ \"GET /a HTTP/1.1\" 502 9\n"}"#, "GET /a 502 192.0.2.7"),
     ] {
         assert_eq!(fields(line).as_deref(), Some(expected), "{line}");
+    }
+}
+
+#[test]
+fn an_empty_header_is_not_the_target() {
+    let line =
+        r#"{"http_x_original_uri":"","request_method":"GET","request_uri":"/cart","status":200}"#;
+    assert_eq!(read_request(line).unwrap().target.as_deref(), Some("/cart"));
+}
+
+#[test]
+fn the_method_and_the_target_in_json_can_have_any_name() {
+    for fields_of_request in [
+        r#""http.request.method":"GET","url.original":"/cart","http.response.status_code":503"#,
+        r#""url":{"full":"https://shop.example/cart","path":"/cart"},"http":{"request":{"method":"GET"},"response":{"status_code":503}}"#,
+        r#""method":"GET","requestPath":"/cart","status":503"#,
+        r#""span.method":"GET","span.uri":"/cart","status":503"#,
+        r#""fields":{"message":"finished","status":503},"span":{"method":"GET","uri":"/cart"}"#,
+        r#""verb":"GET","caller":"/app/main.go:7","resource":"/cart","code":503"#,
+        r#""referer":"/","home":"/srv","method":"handle","verb":"GET","route":"/cart","code":503"#,
+        r#""query":{"a":"PUT","path":"/a"},"err":{"url":"/b"},"m":"GET","p":"/cart","code":503"#,
+    ] {
+        let line = format!("{{{fields_of_request}}}");
+        assert_eq!(fields(&line).as_deref(), Some("GET /cart 503"), "{line}");
+    }
+}
+
+#[test]
+fn other_paths_in_json_are_no_targets() {
+    for line in [
+        r#"{"action":"DELETE","path":"/tmp/upload"}"#,
+        r#"{"msg":"saved","backup_path":"/srv/backup","status":200}"#,
+        r#"{"msg":"no mail","method":"POST","pathname":"/app/mail.py","status_code":503}"#,
+        r#"{"payment_method":"card","page":"/cart","code":402}"#,
+        r#"{"fields":{"message":"started"},"span":{"method":"GET","uri":"/cart"}}"#,
+    ] {
+        assert!(read_request(line).is_none_or(|it| it.layer == Layer::Remark), "{line}");
     }
 }
 

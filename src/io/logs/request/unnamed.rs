@@ -7,8 +7,6 @@ use serde_json::{Map, Value};
 use super::{Request, find_status};
 use crate::model::log_summary::LineKind;
 
-const MESSAGE_KEYS: [&str; 5] = ["msg", "message", "event", "@m", "@mt"];
-
 /// A status in these fields is that of a failed call, which the request may have survived.
 const ERROR_KEYS: [&str; 3] = ["err", "error", "exception"];
 
@@ -25,32 +23,27 @@ struct Candidate {
     status: u16,
     /// How many of `STATUS_WORDS` its name contains.
     hints: usize,
+    /// Whether its name is a word that says nothing about a status, unlike an abbreviation such as `rc`.
+    is_guess: bool,
 }
 
-/// Completes a record that has a method and a target. Returns `None` for a message without a status,
-/// which only mentions its request.
-pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Request<'a>> {
+/// Looks for the status of a record that has a method and a target. Returns `None` if the JSON is invalid.
+pub(super) fn add_status(request: &mut Request, json: &str, has_error: bool) -> Option<()> {
+    // Building the document is slow, so it is the last resort.
+    if !has_error && let Some(status) = find_status(json) {
+        request.status = Some(status);
+        return Some(());
+    }
     let mut fields: Map<String, Value> = serde_json::from_str(json).ok()?;
-    let has_text = MESSAGE_KEYS.iter().any(|key| fields.contains_key(*key));
-    request.kind = if request.target.as_deref().is_some_and(is_whole_url) {
-        LineKind::Call
-    } else if has_text {
-        LineKind::Message
-    } else {
-        LineKind::Unnamed
-    };
-
-    let all_fields = fields.len();
-    fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
-    request.status = if fields.len() == all_fields {
-        find_status(json)
-    } else {
-        find_status(&serde_json::to_string(&fields).ok()?)
-    };
-    if request.status.is_some() {
-        return Some(request);
+    if has_error {
+        remove_errors(&mut fields);
+        request.status = find_status(&serde_json::to_string(&fields).ok()?);
+        if request.status.is_some() {
+            return Some(());
+        }
     }
 
+    let has_text = request.kind == LineKind::Message;
     let mut candidates = Vec::new();
     collect_candidates(&fields, &mut candidates);
     if has_text {
@@ -58,13 +51,18 @@ pub(super) fn add_status<'a>(mut request: Request<'a>, json: &str) -> Option<Req
         candidates.retain(|candidate| candidate.hints > 0);
     }
 
-    request.status = choose(&candidates);
+    let best = choose(&candidates);
+    request.status = best.map(|best| best.status);
+    if !has_text && !candidates.is_empty() && best.is_none_or(|best| best.is_guess) {
+        request.kind = LineKind::Guessed;
+    }
     request.may_be_report = true;
-    (request.status.is_some() || !has_text).then_some(request)
+    Some(())
 }
 
-fn is_whole_url(target: &str) -> bool {
-    target.starts_with("http://") || target.starts_with("https://")
+fn remove_errors(fields: &mut Map<String, Value>) {
+    fields.retain(|key, _| !ERROR_KEYS.contains(&key.as_str()));
+    fields.values_mut().filter_map(Value::as_object_mut).for_each(remove_errors);
 }
 
 fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidate>) {
@@ -83,16 +81,16 @@ fn collect_candidates(fields: &Map<String, Value>, candidates: &mut Vec<Candidat
 }
 
 /// Recognises an object in which visitors can put any name and any number.
-fn is_from_visitor(name: &str) -> bool {
+pub(super) fn is_from_visitor(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["header", "query", "param", "body"].iter().any(|word| name.contains(word))
 }
 
 /// Returns the status with the best name, unless another one has an equally good name.
-fn choose(candidates: &[Candidate]) -> Option<u16> {
+fn choose(candidates: &[Candidate]) -> Option<&Candidate> {
     let best = candidates.iter().max_by_key(|candidate| candidate.hints)?;
     let has_rival = candidates.iter().any(|it| it.hints == best.hints && it.status != best.status);
-    (!has_rival).then_some(best.status)
+    (!has_rival).then_some(best)
 }
 
 impl Candidate {
@@ -113,7 +111,7 @@ impl Candidate {
             100..600 => hints > 0 || is_standard(status),
             _ => false,
         };
-        is_plausible.then_some(Self { status, hints })
+        is_plausible.then_some(Self { status, hints, is_guess: hints == 0 && name.len() > 2 })
     }
 }
 

@@ -1,0 +1,112 @@
+//! Tells from one line whether a program has served its request, or has sent it to another service.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::target::{TargetName, is_whole_url};
+use super::{METHODS, Request, find_target};
+use crate::io::logs::Severity;
+use crate::io::logs::formats::CALLS;
+use crate::model::log_summary::{Direction, LineKind, Outcome};
+
+/// Words with which a message describes a call.
+const CALL_WORDS: [&str; 10] = [
+    "call",
+    "called",
+    "calling",
+    "downstream",
+    "external",
+    "outbound",
+    "outgoing",
+    "retry",
+    "retrying",
+    "upstream",
+];
+
+/// Returns the direction of a record. `name` is that of the field with its target.
+pub(super) fn direction_of_record(
+    request: &Request,
+    name: TargetName,
+    message: &str,
+    json: &str,
+) -> Direction {
+    let has_whole_url = request.target.as_deref().is_some_and(is_whole_url);
+    if has_whole_url && request.kind != LineKind::Named {
+        return Direction::Outgoing;
+    }
+    // Google's servers log the whole URL, and so do some formats of nginx.
+    if request.has_client() {
+        return Direction::Incoming;
+    }
+
+    if has_whole_url {
+        // Hardly any server leaves out the method.
+        let is_call = request.method.is_none() || describes_call(message);
+        return if is_call { Direction::Outgoing } else { Direction::Unclear };
+    }
+    let is_usual = name == TargetName::Usual || request.has_server_format;
+    if is_usual || find_target(message).is_some() {
+        return Direction::Incoming;
+    }
+
+    match name {
+        // Fastify ends its requests with a record that only has the response, under the name `res`.
+        TargetName::Missing if json.contains(r#""res":"#) || find_target(json).is_some() => {
+            Direction::Incoming
+        }
+        TargetName::Missing if describes_call(message) => Direction::Outgoing,
+        TargetName::Missing => Direction::Unclear,
+        _ if request.duration_ms.is_some() => Direction::Incoming,
+        TargetName::OfClient => Direction::Outgoing,
+        // The message of a failed request can blame a call.
+        _ if describes_call(message) && request.outcome() != Outcome::Failed => Direction::Outgoing,
+        TargetName::Usual | TargetName::Unusual => Direction::Unclear,
+    }
+}
+
+/// Returns the direction of a line of text, which has this path.
+pub(super) fn direction_of_text(line: &str, path: Option<&str>) -> Direction {
+    if !line.contains("://") {
+        return Direction::Incoming;
+    }
+    let Some((call_start, first_word)) = CALLS.first(line) else { return Direction::Incoming };
+    // After a path, a call is only the reason why that request has failed.
+    let follows_path = path.is_some_and(|path| line[..call_start].contains(path));
+    // A server that logs whole URLs usually names its client.
+    let is_address =
+        |word: &str| word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok();
+    if follows_path || line.split([' ', '=', '"']).any(is_address) {
+        return Direction::Incoming;
+    }
+
+    let is_of_client = first_word.starts_with("http") || line.contains("HTTP Request: ");
+    let has_method = METHODS.contains(&first_word) || line.contains("method=");
+    if is_of_client || !has_method || describes_call(line) {
+        Direction::Outgoing
+    } else {
+        Direction::Unclear
+    }
+}
+
+fn describes_call(message: &str) -> bool {
+    // Paths and the names of fields stay whole, so that `/call` and `retry=0` do not match.
+    let is_call_word = |word: &str| {
+        let word = word.strip_prefix("msg=").unwrap_or(word);
+        CALL_WORDS.iter().any(|known| word.eq_ignore_ascii_case(known))
+    };
+    message.split([' ', '"', ',', ':']).any(is_call_word)
+}
+
+impl Request<'_> {
+    /// Returns true if a line with a whole URL warns of a failure. That is how clients report a call, whereas
+    /// a failed request is usually an error.
+    pub(super) fn warns_of_call(&self) -> bool {
+        self.direction == Direction::Unclear
+            && self.level == Some(Severity::Warning)
+            && self.outcome() == Outcome::Failed
+            && self.target.as_deref().is_some_and(is_whole_url)
+    }
+
+    pub(super) fn has_client(&self) -> bool {
+        self.address.is_some() || self.agent.as_deref().is_some_and(|agent| !agent.is_empty())
+    }
+}
