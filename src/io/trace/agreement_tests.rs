@@ -407,6 +407,65 @@ fn a_request_that_looks_like_a_call_may_blame_one() {
     }
 }
 
+#[test]
+fn an_error_that_mentions_its_request_stays_an_error() {
+    for error in [
+        r#"{"Timestamp":"%t","LogLevel":"Error","Message":"no stock","State":{"Method":"GET","Path":"%p"}}"#,
+        r#"{"@timestamp":"%t","@level":"error","@message":"no stock","method":"GET","path":"%p"}"#,
+        r#"{"time":"%t","severity_text":"ERROR","body":"no stock","attributes":{"method":"GET","path":"%p"}}"#,
+        r#"{"time":"%t","error":"no stock","method":"GET","path":"%p"}"#,
+    ] {
+        let log = log_of(&[error], 10, false, 1);
+        let source = LogSource::Command(String::new());
+        assert_eq!(count_errors(&source, &log), REQUESTS, "{error}");
+        let summary = summarise(&source, [log]);
+        assert_eq!((summary.total.requests, summary.errors.len()), (0, 1), "{error}");
+    }
+
+    let refused = r#"{"time":"%t","logLevel":"error","method":"GET","path":"%p","status":404}"#;
+    assert_eq!(Figures::of(&log_of(&[refused], 10, false, 1)).errors_in_logs, REQUESTS);
+}
+
+#[test]
+fn a_call_is_no_request_although_its_logger_adds_the_request() {
+    let of_monolog = r#"{"message":"no mail","context":{"status":503},"level":300,"datetime":"%t","extra":{"url":"%p","ip":"192.0.2.1","http_method":"GET"}}"#;
+    for call in [
+        r#"{"timestamp":"%t","level":"%l","fields":{"message":"mail","url":"https://a.example/b","status_code":%c},"span":{"method":"GET","uri":"%p"}}"#,
+        r#"{"time":"%t","level":"%l","req":{"method":"GET","url":"%p","remoteAddress":"::1"},"url":"https://a.example/b","status_code":%c,"msg":"mail"}"#,
+        of_monolog,
+    ] {
+        for end in [ENDS[3], ENDS[11]] {
+            expect(&[call, end], false, Some(3));
+        }
+    }
+    assert_eq!(Figures::of(&log_of(&[of_monolog], 10, false, 1)).requests_in_summary, 0);
+}
+
+#[test]
+fn a_failed_request_may_be_a_warning() {
+    for end in [
+        r#"{"time":"%t","level":"warn","msg":"done","method":"GET","url":"https://a.example%p","status":%s,"duration_ms":7}"#,
+        r#"{"time":"%t","level":"warn","msg":"done","context":{"method":"GET","uri":"%p","status":%s,"duration":7}}"#,
+    ] {
+        let figures = Figures::of(&log_of(&[end], 1, false, 1));
+        assert_eq!(figures.failures_in_summary, Some(REQUESTS), "{end}");
+    }
+}
+
+#[test]
+fn a_result_is_a_status_even_if_all_requests_fail() {
+    let log = log_of(&[r#"{"time":"%t","method":"GET","path":"%p","result":%s}"#], 1, false, 1);
+    assert_eq!(Figures::of(&log), Figures::with_failures(Some(REQUESTS)));
+}
+
+#[test]
+fn ids_that_look_like_statuses_cost_no_requests() {
+    let [usual, other] =
+        [17, 200].map(|id| format!(r#"{{"time":"%t","method":"GET","path":"%p","user":{id}}}"#));
+    let figures = Figures::of(&log_of_two(&usual, &other, |number| number.is_multiple_of(2)));
+    assert_eq!(figures.requests_in_summary, REQUESTS);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::target::{TargetName, is_whole_url};
+use super::target::{TargetName, has_any, is_whole_url};
 use super::{METHODS, Request, find_target};
 use crate::io::logs::Severity;
 use crate::io::logs::formats::CALLS;
@@ -21,6 +21,24 @@ const CALL_WORDS: [&str; 10] = [
     "retrying",
     "upstream",
 ];
+
+/// Parts of the names of durations.
+const DURATION_WORDS: [&str; 4] = ["duration", "elapsed", "latency", "responseTime"];
+
+/// Recognises a message about a call. Many loggers add the request that is being served to each message, so
+/// that it seems to have the status of the call.
+pub(super) fn is_call_within_request(
+    request: &Request,
+    name: TargetName,
+    has_further_url: bool,
+    json: &str,
+) -> bool {
+    if request.target.is_none() || request.duration_ms.is_some() {
+        return false;
+    }
+    let is_suspect = has_further_url || (name == TargetName::Unusual && request.warns_of_failure());
+    is_suspect && !has_any(json, &DURATION_WORDS) && find_target(json).is_none()
+}
 
 /// Returns the direction of a record. `name` is that of the field with its target.
 pub(super) fn direction_of_record(
@@ -97,13 +115,17 @@ fn describes_call(message: &str) -> bool {
 }
 
 impl Request<'_> {
-    /// Returns true if a line with a whole URL warns of a failure. That is how clients report a call, whereas
-    /// a failed request is usually an error.
+    /// Returns true if a line with a whole URL warns of a failure, and is less complete than that of a server.
     pub(super) fn warns_of_call(&self) -> bool {
         self.direction == Direction::Unclear
-            && self.level == Some(Severity::Warning)
-            && self.outcome() == Outcome::Failed
+            && self.warns_of_failure()
+            && self.duration_ms.is_none()
             && self.target.as_deref().is_some_and(is_whole_url)
+    }
+
+    /// Clients report a failed call as a warning, whereas a failed request is usually an error.
+    fn warns_of_failure(&self) -> bool {
+        self.level == Some(Severity::Warning) && self.outcome() == Outcome::Failed
     }
 
     pub(super) fn has_client(&self) -> bool {

@@ -6,13 +6,13 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use super::direction::direction_of_record;
+use super::direction::{direction_of_record, is_call_within_request};
 use super::server::{Stamp, parse_exact_time};
-use super::target::{TargetName, TargetSearch};
+use super::target::{TargetName, TargetSearch, strip_ending};
 use super::{Request, parse_duration_ms, split_request_line, unnamed};
 use crate::io::logs::Severity;
 use crate::io::logs::time::parse_unix;
-use crate::model::log_summary::LineKind;
+use crate::model::log_summary::{Direction, LineKind};
 
 /// What a field of a record means.
 #[derive(Clone, Copy, PartialEq)]
@@ -124,18 +124,18 @@ fn visit(json: &str) -> Record<'_> {
 fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
     let Record { mut request, search, message, has_text, has_error, has_level } = record;
     let is_method_named = request.method.is_some() || search.is_method_named();
+    let has_further_url = search.has_further_url();
     let mut name = TargetName::Usual;
     if request.target.is_none() {
         name = search.name();
         (request.method, request.target) = search.finish();
     }
-    request.is_bare_record = !has_text;
 
     if request.status.is_none() && request.method.is_some() && request.target.is_some() {
         request.kind = if has_text { LineKind::Message } else { LineKind::Unnamed };
         unnamed::add_status(&mut request, json, has_error)?;
         // A message without a status only mentions its request.
-        if request.status.is_none() && (has_text || !is_method_named) {
+        if request.status.is_none() && (has_text || !is_method_named || name != TargetName::Usual) {
             return None;
         }
         // Some loggers put all fields into an object, where the status still has its known name.
@@ -145,10 +145,16 @@ fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
     } else if !has_valid_status(&request) {
         return None;
     }
-    request.direction = direction_of_record(&request, name, &message, json);
+    request.is_bare_record = !has_text && request.status.is_some();
+    request.direction = if has_text && is_call_within_request(&request, name, has_further_url, json)
+    {
+        Direction::Outgoing
+    } else {
+        direction_of_record(&request, name, &message, json)
+    };
 
-    // Without a message, no text can state a level either. That saves the search for one.
-    if !has_level && !has_text {
+    // A record of nothing but a response has no level, which saves the search for one.
+    if request.status.is_some() && !has_level && !has_text && !has_error {
         request.level = Some(Severity::Info);
     }
     Some(request)
@@ -162,6 +168,11 @@ fn has_valid_status(request: &Request) -> bool {
         Some(0..100) => request.has_server_format,
         _ => false,
     }
+}
+
+/// Recognises further names of a level, such as `LogLevel`, whose values only the patterns can judge.
+fn may_name_level(name: &str) -> bool {
+    ["level", "levelname", "severity"].iter().any(|word| strip_ending(name, word).is_some())
 }
 
 /// What the fields of a record have shown so far.
@@ -292,7 +303,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
                 continue;
             };
             self.record.has_text |= field == Field::Message;
-            self.record.has_level |= field == Field::Level;
+            self.record.has_level |= field == Field::Level || may_name_level(&name);
             self.record.has_error |= field == Field::Error;
             fields.next_value_seed(ValueReader {
                 field,

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use super::METHODS;
+use super::{METHODS, split_request_line};
 use crate::util::text::find_ignoring_ascii_case;
 
 /// The last words of the usual names for a target.
@@ -57,6 +57,10 @@ pub(super) struct TargetSearch<'a> {
     target: Option<Cow<'a, str>>,
     target_rank: Option<TargetRank>,
     name: TargetName,
+    /// The name of the object that has the target.
+    parent: String,
+    /// The name of the object that has a whole URL in a field such as `url`.
+    parent_of_url: Option<String>,
 }
 
 impl<'a> TargetSearch<'a> {
@@ -77,6 +81,9 @@ impl<'a> TargetSearch<'a> {
             return false;
         }
 
+        if is_whole_url(&value) && has_any(name, &HINTS) && !has_any(name, &OTHER_WORDS) {
+            self.parent_of_url = Some(parent.to_owned());
+        }
         if self.target_rank == Some(TargetRank::Named) {
             return false;
         }
@@ -84,8 +91,12 @@ impl<'a> TargetSearch<'a> {
         if rank <= self.target_rank {
             return false;
         }
-        self.target = Some(value);
+        self.target = match split_request_line(&value) {
+            Some((_, target)) => Some(target.to_owned().into()),
+            None => Some(value),
+        };
         self.target_rank = rank;
+        parent.clone_into(&mut self.parent);
         self.name = if rank == Some(TargetRank::Named) {
             TargetName::Usual
         } else if parent == "config" || has_any(name, &["endpoint"]) {
@@ -104,6 +115,11 @@ impl<'a> TargetSearch<'a> {
             TargetName::Missing => TargetName::Unusual,
             name => name,
         }
+    }
+
+    /// Returns true if another object than that of the target has a whole URL.
+    pub fn has_further_url(&self) -> bool {
+        self.parent_of_url.as_ref().is_some_and(|parent| *parent != self.parent)
     }
 
     /// Returns false for a method such as that in `{"action":"DELETE","path":"/tmp/upload"}`.
@@ -160,11 +176,11 @@ fn is_about_request(start: &str) -> bool {
     start.is_empty() || has_any(start, &["req", "http"])
 }
 
-fn has_any(name: &str, words: &[&str]) -> bool {
+pub(super) fn has_any(name: &str, words: &[&str]) -> bool {
     words.iter().any(|word| find_ignoring_ascii_case(name, word).is_some())
 }
 
-fn strip_ending<'n>(name: &'n str, word: &str) -> Option<&'n str> {
+pub(super) fn strip_ending<'n>(name: &'n str, word: &str) -> Option<&'n str> {
     let (start, end) = name.split_at_checked(name.len().checked_sub(word.len())?)?;
     end.eq_ignore_ascii_case(word).then_some(start)
 }

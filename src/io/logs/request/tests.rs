@@ -105,6 +105,7 @@ fn the_method_and_the_target_in_json_can_have_any_name() {
     for fields_of_request in [
         r#""http.request.method":"GET","url.original":"/cart","http.response.status_code":503"#,
         r#""url":{"full":"https://shop.example/cart","path":"/cart"},"http":{"request":{"method":"GET"},"response":{"status_code":503}}"#,
+        r#""method":"GET","requested_url":"GET /cart HTTP/1.1","status_code":503"#,
         r#""method":"GET","requestPath":"/cart","status":503"#,
         r#""span.method":"GET","span.uri":"/cart","status":503"#,
         r#""fields":{"message":"finished","status":503},"span":{"method":"GET","uri":"/cart"}"#,

@@ -13,6 +13,9 @@ const ERROR_KEYS: [&str; 3] = ["err", "error", "exception"];
 /// The more of these a name contains, the more likely its field is the status.
 const STATUS_WORDS: [&str; 4] = ["status", "code", "resp", "http"];
 
+/// Names that fit a status, although a message can use them for any number.
+const RESULT_NAMES: [&str; 4] = ["answer", "outcome", "reply", "result"];
+
 /// Parts of names whose numbers are amounts, which can equal a status by chance.
 const AMOUNT_WORDS: [&str; 10] =
     ["byte", "size", "len", "time", "dur", "laten", "elapsed", "took", "count", "limit"];
@@ -111,7 +114,8 @@ impl Candidate {
             100..600 => hints > 0 || is_standard(status),
             _ => false,
         };
-        is_plausible.then_some(Self { status, hints, is_guess: hints == 0 && name.len() > 2 })
+        let is_guess = hints == 0 && name.len() > 2 && !RESULT_NAMES.contains(&name.as_str());
+        is_plausible.then_some(Self { status, hints, is_guess })
     }
 }
 

@@ -24,10 +24,10 @@ impl Calls {
         let may_be_call = |group: LineGroup| group.direction != Direction::Incoming;
         // Behind a web server, none of an application's lines count, whatever they are about.
         let layers: BTreeSet<_> = chosen.keys().map(|group| group.layer).collect();
+        let is_in_question = |group: LineGroup| layers.is_empty() || layers.contains(&group.layer);
         let left_out = sum(all, |group, _| {
-            (may_be_call(group) || group.kind == LineKind::Message)
-                && layers.contains(&group.layer)
-                && !chosen.contains_key(&group)
+            let looks_like_call = may_be_call(group) || group.kind == LineKind::Message;
+            looks_like_call && is_in_question(group) && !chosen.contains_key(&group)
         });
 
         let served = chosen.keys().filter(|group| is_served(**group));

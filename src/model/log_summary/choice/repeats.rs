@@ -9,7 +9,7 @@ pub(super) fn remove_starts(log: &mut LineGroups) {
     let is_start =
         |group: LineGroup, counts: Counts| counts.with_status == 0 && !group.has_odd_number();
     let starts = sum(log, is_start).requests;
-    let ends = sum(log, |_, counts| counts.with_status > 0);
+    let ends = sum(log, |group, counts| counts.with_status > 0 && group.kind != LineKind::Guessed);
     // A few lines without a status are requests that were aborted.
     if starts * 2 < ends.requests {
         return;
