@@ -16,6 +16,7 @@ jobs:
         script:
           - .ci/nightly seeds
           - .ci/nightly long
+          - .ci/nightly cases
           - .ci/nightly stalls
           - .ci/nightly compare
           # Advisories appear without a change on our side.
