@@ -459,9 +459,9 @@ sockets ESTAB 10.116.0.2:40001 10.116.0.9:5432 \
     ESTAB '[::ffff:10.116.0.2]:40002' '[::ffff:10.116.0.9]:5432' \
     ESTAB 172.17.0.2:40003 10.116.0.10:25060 \
     ESTAB '[fd00::2]:40004' '[fd00::9]:3306'
-# Finds: found 2 connections to PostgreSQL at 10.116.0.9:5432, so the maximum of 10 droplets would open about 20
-# Finds: found 1 connection to a managed database at 10.116.0.10:25060, so the maximum of 10 droplets would open about 10
-# Finds: found 1 connection to MySQL at [fd00::9]:3306, so the maximum of 10 droplets would open about 10
+# Finds: found 2 connections to PostgreSQL at 10.116.0.9:5432, so the maximum of 10 droplets would open about 20, and about 22 beside a retired base droplet
+# Finds: found 1 connection to a managed database at 10.116.0.10:25060, so the maximum of 10 droplets would open about 10, and about 11 beside a retired base droplet
+# Finds: found 1 connection to MySQL at [fd00::9]:3306, so the maximum of 10 droplets would open about 10, and about 11 beside a retired base droplet
 
 ## Connections to shared pools
 sockets ESTAB 10.116.0.2:40001 10.116.0.9:6432 ESTAB 10.116.0.2:40002 10.116.0.9:25061 \
@@ -473,7 +473,7 @@ sockets TIME-WAIT 10.116.0.2:40001 10.116.0.9:5432 TIME-WAIT 10.116.0.2:40002 10
 
 ## A connection for each request, during a request
 sockets TIME-WAIT 10.116.0.2:40001 10.116.0.9:3306 ESTAB 10.116.0.2:40002 10.116.0.9:3306
-# Finds: found 1 connection to MySQL at 10.116.0.9:3306, so the maximum of 10 droplets would open about 10, plus short-lived ones
+# Finds: found 1 connection to MySQL at 10.116.0.9:3306, so the maximum of 10 droplets would open about 10, plus short-lived ones, and about 11 beside a retired base droplet
 
 ## Closed connections to a local database, and from a visitor
 sockets TIME-WAIT 127.0.0.1:40001 127.0.0.1:5432 TIME-WAIT 10.116.0.2:80 203.0.113.7:25060 LISTEN '*:80' '*:*'

@@ -44,8 +44,9 @@ fn describe(server: SocketAddr, connections: &Connections, max_droplets: usize) 
     let uncounted = if connections.has_closed { ", plus short-lived ones" } else { "" };
     format!(
         "found {} to {database} at {server}, so the maximum of {max_droplets} droplets would open \
-         about {}{uncounted}",
+         about {}{uncounted}, and about {} beside a retired base droplet",
         plural(connections.open, "connection"),
-        connections.open.saturating_mul(max_droplets)
+        connections.open.saturating_mul(max_droplets),
+        connections.open.saturating_mul(max_droplets + 1)
     )
 }
