@@ -1,10 +1,8 @@
 //! Tries `clone.check` on droplets that serve, to find a hook that no new clone could pass either.
 
-use futures::future::join_all;
-
 use super::{Diagnosis, Topic};
-use crate::io::hook::{CloneCall, Hooks};
-use crate::model::cluster::{ClusterSpec, Member, Observation, short_list};
+use crate::io::hook::{Hooks, check_any};
+use crate::model::cluster::{ClusterSpec, Droplet, Observation, short_list};
 use crate::model::findings::Level;
 
 /// Runs the hook once for each witness. One success is enough, because the others may be overloaded.
@@ -15,14 +13,9 @@ pub(crate) async fn try_clone_check(
 ) -> Option<Diagnosis> {
     let command = spec.clone.check.as_ref()?;
     let witnesses = observation.witnesses(spec);
-    let run =
-        |witness: &&Member| hooks.run_for(CloneCall::check(command.clone(), &witness.droplet));
-    let ends = join_all(witnesses.iter().map(run)).await;
-    if ends.iter().any(|end| end.result.is_ok()) {
-        return None;
-    }
+    let droplets: Vec<&Droplet> = witnesses.iter().map(|witness| &witness.droplet).collect();
+    let error = check_any(hooks, command, droplets).await?.err()?;
 
-    let error = ends.into_iter().next()?.result.err()?;
     let names = short_list(&witnesses, |witness| witness.droplet.name.clone());
     Some(Diagnosis::new(
         Level::Warning,

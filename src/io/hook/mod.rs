@@ -10,7 +10,7 @@ use std::fmt;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select_ok};
 
 pub(crate) use self::clone::WAIT_FOR_CLOUD_INIT;
 pub use self::clone::{CloneCall, FailedClone};
@@ -133,6 +133,22 @@ pub trait Hooks: fmt::Debug + Send + Sync {
             }
         }
     }
+}
+
+/// Runs `clone.check` on these droplets at once, until it passes for one. Returns `None` if there are none.
+pub(crate) async fn check_any<'a>(
+    hooks: &dyn Hooks,
+    command: &HookCommand,
+    droplets: impl IntoIterator<Item = &'a Droplet>,
+) -> Option<Result<(), HookError>> {
+    let mut runs = Vec::new();
+    for droplet in droplets {
+        runs.push(hooks.run_for(CloneCall::check(command.clone(), droplet)).map(|end| end.result));
+    }
+    if runs.is_empty() {
+        return None;
+    }
+    Some(select_ok(runs).await.map(drop))
 }
 
 /// Describes a failure with the last line of a program's errors.
