@@ -206,28 +206,3 @@ async fn the_end_of_errors_says_what_is_true_and_names_a_clone_that_is_still_out
         format!("web001 is still out and billed ($12/mo): delete it with `dropscale replace {id}`");
     assert!(end.contains("The problem lasted about ") && end.contains(&reminder), "{end}");
 }
-
-#[tokio::test(start_paused = true)]
-async fn unchecked_clones_send_one_alert_that_names_the_hook() {
-    let site = Site::new("", "scale_up.cpu = 95\nscale_down.cpu = 1\nclone.check = 'true'");
-    let tag = "dropscale-unchecked";
-    let story = async {
-        for name in ["web001", "web002"] {
-            let id = id_of(&site, name).0;
-            site.world.with(|world| world.create_tag(tag).and(world.tag_droplet(tag, id)).unwrap());
-            sleep(MINUTE * 3).await;
-        }
-        for id in ["web001", "web002"].map(|name| id_of(&site, name).0) {
-            site.world.with(|world| world.untag_droplet(tag, id).unwrap());
-        }
-        sleep(MINUTE * 8).await;
-    };
-    let sent = site.serve(story).await;
-
-    assert_eq!(events(&sent), ["droplet_failing", "recovered"]);
-    assert!(
-        sent[0].contains("`clone.check` failed for all droplets, so web001 joined"),
-        "{sent:?}"
-    );
-    assert!(sent[1].contains("no clone is marked as unchecked"), "{sent:?}");
-}

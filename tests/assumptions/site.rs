@@ -10,6 +10,7 @@ use std::time::Duration;
 use dropscale::app::service::NotificationFeed;
 use dropscale::cluster::ScalingRecord;
 use dropscale::control::doctor::{Facts, KeyNeed, Program, diagnose};
+use dropscale::io::hook::Hooks;
 use dropscale::io::ssh::RemoteShell;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud};
@@ -77,6 +78,11 @@ impl Site {
             },
             nonces: simulation.nonces,
         }
+    }
+
+    pub fn with_hooks(self, hooks: Arc<dyn Hooks>) -> Self {
+        let cloud = Arc::into_inner(self.cloud).unwrap().with_hooks(hooks);
+        Self { cloud: Arc::new(cloud), ..self }
     }
 
     pub fn spec(&self) -> &dropscale::cluster::ClusterSpec {

@@ -15,6 +15,7 @@ mod first_day;
 mod first_minute;
 mod forget;
 mod found;
+mod hook_watch;
 pub mod late;
 mod lease;
 mod like_the_base;

@@ -79,7 +79,7 @@ fn unchecked(bench: &Bench) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clone_of_autoscaling_joins_unchecked_until_a_later_one_passes() {
+async fn a_clone_of_autoscaling_joins_unchecked_until_it_passes_itself() {
     let mut bench = with_hook(0, NEVER);
     let addition = text(&autoscale(&bench).await);
     assert!(
@@ -91,6 +91,11 @@ async fn a_clone_of_autoscaling_joins_unchecked_until_a_later_one_passes() {
 
     bench.check_with(|_, _| true);
     assert_eq!(text(&bench.up().await), "web002 is serving");
+    assert_eq!(unchecked(&bench), ["web001"]);
+
+    let mut single_run = bench.controller();
+    let seen = single_run.evaluate().await.unwrap().observation;
+    assert!(!single_run.check_unchecked_clones(&seen).await);
     assert_eq!(unchecked(&bench), [""; 0]);
     assert!(!bench.findings().await.contains("clone.check"));
 }

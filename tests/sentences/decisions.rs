@@ -72,6 +72,8 @@ pub fn decisions() -> Vec<Example> {
             &down,
             Reason::Unhealthy { droplet: DropletId(2), name: s("web002"), failing_for: MINUTES },
         ),
+        (&down, Reason::FailsHook { droplets: vec![DropletId(2)], names: vec![s("web002")] }),
+        (&down, Reason::HarmfulDroplet { droplet: DropletId(2), name: s("web002") }),
         (&none, Reason::Unknown { metrics: metrics.clone(), droplets }),
         (&none, Reason::WaitingForSamples { metrics, until }),
         (&none, Reason::NoThresholds),
@@ -92,7 +94,8 @@ fn of_droplets() -> impl Iterator<Item = Refusal> {
     use NotRemovable as R;
     let not_removable =
         [R::Unknown, R::Base, R::BaseElsewhere, R::Guest, R::Protected, R::Draining];
-    let changed_meanwhile = [R::NotFailing, R::Disowned, R::LeftCluster, R::Detached, R::Untagged];
+    let changed_meanwhile =
+        [R::NotFailing, R::NoException, R::Disowned, R::LeftCluster, R::Detached, R::Untagged];
     let not_changed = [
         NotChanged::Unknown,
         NotChanged::Guest { command: s("doctl compute droplet-action power-on 2") },
@@ -162,6 +165,7 @@ pub fn refusals() -> Vec<Example> {
         Refusal::Cooldown { remaining: MINUTES },
         Refusal::Paused { remaining: MINUTES },
         Refusal::BackingOff { remaining: MINUTES, failures: 2, class: FailureClass::Health },
+        Refusal::HarmfulDroplet { remaining: MINUTES },
         Refusal::ContradictoryLimits { min: 5, max: 4 },
         Refusal::NoneToSpare { droplets: s("web002"), min: 2 },
         Refusal::NoneToSpareYet { droplets: s("web002") },

@@ -211,7 +211,7 @@ impl WaitingChange {
             Change::Deploy(it) if it.is_renewal() => return (Verb::RENEW, "all clones".to_owned()),
             Change::Deploy(it) => return (Verb::RELEASE, it.snapshot.clone()),
             Change::Up(count) | Change::Down(Selection::Count(count)) => plural(*count, "droplet"),
-            Change::Down(Selection::Droplets(ids)) => names(ids),
+            Change::Down(Selection::Droplets(ids) | Selection::Exceptions(ids)) => names(ids),
             Change::AttachAll => "the clones".to_owned(),
             other => names(other.droplet().as_slice()),
         };

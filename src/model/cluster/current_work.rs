@@ -368,6 +368,28 @@ impl Observation {
         self.work_records.iter().rfind(|record| record.droplets.contains(&member.droplet.id))
     }
 
+    /// Returns true for a droplet that dropscale has left outside the load balancer, because it did not
+    /// work after a reboot or a command that was interrupted.
+    pub(crate) fn is_out_after_interruption(&self, member: &Member) -> bool {
+        let Some(last) = self.last_work_on(member) else { return false };
+        let result = last.end.map(|end| end.result);
+        let was_interrupted = match last.task {
+            Task::Recover => result == Some(WorkResult::Failed),
+            Task::Command | Task::Reboot | Task::PowerCycle => {
+                matches!(result, None | Some(WorkResult::Interrupted)) && !self.is_running(last)
+            }
+            _ => false,
+        };
+
+        let is_move = |record: &&WorkRecord| {
+            matches!(record.task, Task::Detach | Task::Attach)
+                && record.droplets.contains(&member.droplet.id)
+        };
+        let last_move = self.work_records.iter().rfind(is_move);
+        let was_out_before = last_move.is_some_and(|record| record.task == Task::Detach);
+        was_interrupted && !was_out_before && member.droplet.is_protected_by_detach()
+    }
+
     /// Returns the status of a droplet while a task works on it, or while it returns from one.
     pub(crate) fn work_word(&self, member: &Member) -> Option<&'static str> {
         if member.is_unfinished() {

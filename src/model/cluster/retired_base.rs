@@ -37,6 +37,15 @@ impl Observation {
         !self.release_record().is_some_and(|record| self.expects_base_back(&record))
     }
 
+    /// Returns the number of droplets that run, if a retired base droplet is among them. It keeps its
+    /// connections to a database, although `max` does not count it.
+    pub(crate) fn count_running_with_retired_base(&self) -> Option<usize> {
+        if !self.is_base_beside_maximum() || !self.retired_base()?.is_active() {
+            return None;
+        }
+        Some(self.members.iter().filter(|member| !member.is_off()).count())
+    }
+
     /// The number of droplets that `max` limits.
     pub(crate) fn count_for_maximum(&self) -> usize {
         self.count() - usize::from(self.is_base_beside_maximum())

@@ -1,10 +1,40 @@
 //! The droplets that show whether `clone.check` can pass at all, and the clones that have joined
 //! because it cannot.
 
-use super::{ClusterSpec, Health, Member, Observation, ReleaseState, Role, UNCHECKED_TAG};
+use super::{
+    ClusterSpec, DropletId, Health, Member, Observation, ReleaseState, Role, UNCHECKED_TAG,
+};
 
 /// More witnesses would take longer to fail than a new clone does.
 const MAX_WITNESSES: usize = 3;
+
+/// What this process has learned by running `clone.check` on droplets that already serve. No tag stores
+/// it, because it is outdated within minutes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HookResults {
+    pub trial: HookTrial,
+    /// The unchecked clones that keep failing the hook while a witness passes it.
+    pub failing_clones: Vec<DropletId>,
+}
+
+/// Whether `clone.check` can pass at all.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum HookTrial {
+    /// The hook was not tried, or has not failed for long.
+    #[default]
+    Open,
+    Passed,
+    Failed {
+        error: String,
+    },
+}
+
+impl Member {
+    /// Returns true for a clone that has joined without passing `clone.check`, and has not passed it since.
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.role == Role::Clone && self.droplet.has_tag(UNCHECKED_TAG)
+    }
+}
 
 impl Observation {
     /// Returns the serving droplets on which `clone.check` should pass: the oldest ones of the version in
@@ -28,13 +58,20 @@ impl Observation {
         if !is_rollback || witnesses.iter().any(has_version) {
             witnesses.retain(has_version);
         }
-        witnesses.sort_by_key(|it| (it.health == Health::Unhealthy, it.droplet.created_at));
+        witnesses.sort_by_key(|it| {
+            (it.health == Health::Unhealthy, it.is_unchecked(), it.droplet.created_at)
+        });
         witnesses.truncate(MAX_WITNESSES);
         witnesses
     }
 
-    /// Returns the clones that have joined without passing `clone.check`, unless a later one has passed it.
     pub(crate) fn unchecked_clones(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| it.role == Role::Clone && it.droplet.has_tag(UNCHECKED_TAG))
+        self.members.iter().filter(|member| member.is_unchecked())
+    }
+
+    /// Returns the unchecked clones that keep failing `clone.check` while a witness passes it.
+    pub(crate) fn clones_failing_hook(&self) -> impl Iterator<Item = &Member> {
+        let failing = &self.hook_results.failing_clones;
+        self.unchecked_clones().filter(|clone| failing.contains(&clone.droplet.id))
     }
 }

@@ -5,7 +5,8 @@ use super::{
     Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, group_findings, release,
 };
 use crate::model::cluster::{
-    Advice, ClusterSpec, Health, Member, Metric, Observation, Remedy, advise, elapsed, short_list,
+    Advice, ClusterSpec, Health, HookTrial, Member, Metric, Observation, Remedy, advise, elapsed,
+    short_list,
 };
 use crate::model::policy::{ErrorLevel, Policy};
 use crate::util::amount::dollars;
@@ -30,6 +31,7 @@ impl Finding {
                 ErrorLevel::of(observation, &spec.timing, policy) == ErrorLevel::Tolerated
             }
             FindingKind::NobodyScales { .. } => observation.scaled_by().is_some(),
+            FindingKind::HookFails { .. } => observation.hook_results.trial == HookTrial::Passed,
             FindingKind::Release(ReleaseFinding::BaseServesRejected { .. }) => {
                 release::check_base(observation, spec).is_none()
             }
@@ -105,6 +107,7 @@ impl FindingGroup<'_> {
                 "the cluster is within its maximum again".to_owned()
             }
             FindingKind::UncheckedClones { .. } => "no clone is marked as unchecked".to_owned(),
+            FindingKind::HookFails { .. } => "`clone.check` passes".to_owned(),
             FindingKind::NobodyScales { .. } => "a machine scales this cluster again".to_owned(),
             FindingKind::Release(ReleaseFinding::Blocked(_)) => {
                 "the release is no longer blocked".to_owned()

@@ -89,7 +89,13 @@ pub enum FindingKind {
         error: String,
     },
     /// Clones have joined without passing `clone.check`, because it failed for all droplets.
-    UncheckedClones { names: Vec<String> },
+    UncheckedClones {
+        names: Vec<String>,
+        /// Those that keep failing the hook, although another droplet passes it by now.
+        failing: Vec<String>,
+    },
+    /// `clone.check` has never passed for the droplets that serve.
+    HookFails { error: String },
     /// Something is wrong with a release.
     Release(ReleaseFinding),
     /// A release replaces clones.

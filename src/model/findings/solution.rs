@@ -91,9 +91,22 @@ impl FindingGroup<'_> {
             FindingKind::NoLiveSamples { .. } => {
                 Advice::new("check that ").name(Remedy::ShowPrograms).then(" works for this user")
             }
+            FindingKind::UncheckedClones { failing, .. } if !failing.is_empty() => {
+                let repair = Advice::new("repair the clone");
+                match &self.first().command {
+                    Some(replace) => {
+                        repair.then(", or replace it with ").name(Remedy::Command(replace.clone()))
+                    }
+                    None => repair,
+                }
+            }
             FindingKind::UncheckedClones { .. } => advise!(
+                "correct the hook, or a firewall that locks it out, and repeat it with {}",
+                dropscale("doctor --fix")
+            ),
+            FindingKind::HookFails { .. } => advise!(
                 "correct the hook, or a firewall that locks it out, and test it with {}",
-                dropscale("doctor --rehearse")
+                dropscale("doctor")
             ),
             _ => self.solution_for_droplets(),
         }

@@ -170,6 +170,16 @@ pub enum Reason {
         #[serde(rename = "failing_for_s", serialize_with = "in_seconds")]
         failing_for: Duration,
     },
+    /// Clones that have joined unchecked keep failing `clone.check`, which another droplet passes.
+    FailsHook {
+        droplets: Vec<DropletId>,
+        names: Vec<String>,
+    },
+    /// Requests fail while one more droplet than the maximum runs, because the base droplet is retired.
+    HarmfulDroplet {
+        droplet: DropletId,
+        name: String,
+    },
     /// Too few droplets have recent data.
     Unknown {
         /// The metrics without enough data.
@@ -198,6 +208,15 @@ impl Reason {
     /// Returns true for the reasons with which a low load removes a droplet.
     pub(crate) fn can_be_low_load(&self) -> bool {
         matches!(self, Self::Calm | Self::Target { .. } | Self::Forecast { .. })
+    }
+
+    /// Returns the clones that serve by exception, if the reason is that they have to leave.
+    pub(crate) fn exceptions(&self) -> &[DropletId] {
+        match self {
+            Self::FailsHook { droplets, .. } => droplets,
+            Self::HarmfulDroplet { droplet, .. } => std::slice::from_ref(droplet),
+            _ => &[],
+        }
     }
 }
 
@@ -233,9 +252,12 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// The droplet to remove, if the reason names one.
+    /// The droplet to remove, or the first of them, if the reason names any.
     pub fn target(&self) -> Option<DropletId> {
-        if let Reason::Unhealthy { droplet, .. } = self.reason { Some(droplet) } else { None }
+        match self.reason {
+            Reason::Unhealthy { droplet, .. } => Some(droplet),
+            _ => self.reason.exceptions().first().copied(),
+        }
     }
 
     /// Returns true if no clone is added because the last one has failed the health check, too.

@@ -121,6 +121,12 @@ pub enum Refusal {
         /// The reason for the last failure.
         class: FailureClass,
     },
+    /// Requests failed while one more droplet than the maximum ran, so autoscaling has removed it.
+    HarmfulDroplet {
+        /// The rest of the wait.
+        #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
+        remaining: Duration,
+    },
     /// The minimum would be above the maximum.
     ContradictoryLimits {
         min: usize,
@@ -208,6 +214,11 @@ impl ToAdvice for Refusal {
             Self::BackingOff { remaining, failures, class } => {
                 class.next_try(*failures, &format!("in {}", format_time_left(*remaining))).into()
             }
+            Self::HarmfulDroplet { remaining } => advise!(
+                "the retired base droplet counts towards the maximum for another {}, because \
+                 requests failed with one more droplet",
+                format_time_left(*remaining)
+            ),
             Self::ContradictoryLimits { min, max } => {
                 advise!("the minimum of {min} is above the maximum of {max}")
             }
@@ -273,6 +284,7 @@ pub enum NotRemovable {
     Protected,
     Draining,
     NotFailing,
+    NoException,
     Disowned,
     LeftCluster,
     Detached,
@@ -296,6 +308,7 @@ impl ToAdvice for NotRemovable {
             Self::NotFailing => {
                 advise!("it no longer fails its health check behind the load balancer")
             }
+            Self::NoException => advise!("it no longer serves unchecked or beyond the maximum"),
             Self::Disowned => advise!("its ownership tag was removed"),
             Self::LeftCluster => advise!("it was taken out of the cluster"),
             Self::Detached => advise!(
@@ -462,6 +475,7 @@ impl Refusal {
             self,
             Self::Cooldown { .. }
                 | Self::BackingOff { .. }
+                | Self::HarmfulDroplet { .. }
                 | Self::Paused { .. }
                 | Self::AdviseOnly
         )
@@ -482,6 +496,7 @@ impl Refusal {
                     | Self::Cooldown { .. }
                     | Self::Paused { .. }
                     | Self::BackingOff { .. }
+                    | Self::HarmfulDroplet { .. }
             )
     }
 

@@ -2,5 +2,6 @@
 //! `story` writes down what the API would return.
 
 mod droplets;
+mod retired_base;
 mod story;
 mod visitors;

@@ -56,6 +56,14 @@ impl AutoRun {
         let stopped = "exited before the run was complete. The next one continues";
         let mut operations =
             operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
+        // The hook can take a minute, so it only runs if no scaling was due.
+        if operations.is_empty()
+            && let Some(current) = find_failing_clones(&mut operator, &evaluation).await
+        {
+            evaluation = current;
+            operations =
+                operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
+        }
 
         let Some(operation) = operations.pop() else {
             let exit = status::exit_code(&evaluation.observation);
@@ -89,6 +97,19 @@ impl AutoRun {
         let status = text::status(self.status(session), console.style);
         format!("{status}{}", describe(&self.result, session, console))
     }
+}
+
+/// Repeats `clone.check` on the unchecked clones. Returns a new evaluation if one of them keeps failing.
+async fn find_failing_clones(
+    operator: &mut Operator<'_>,
+    evaluation: &Evaluation,
+) -> Option<Evaluation> {
+    let has_failing_clone = tokio::select! {
+        biased;
+        () = operator.signals.receive() => false,
+        result = operator.controller.check_unchecked_clones(&evaluation.observation) => result,
+    };
+    if has_failing_clone { evaluate_again(operator).await } else { None }
 }
 
 /// Returns `None` after an error or a signal, because neither changes the result of the run.

@@ -10,7 +10,9 @@ use super::machine::Reading;
 use super::{Alert, AlertKey, CANNOT_SCALE, MISSING_METRICS, NO_HELP, SERVER_ERRORS, Subject};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{Advice, Health, Work, elapsed, format_duration, round_estimate};
+use crate::model::cluster::{
+    Advice, Health, HookTrial, Work, elapsed, format_duration, round_estimate,
+};
 use crate::model::findings::{
     Finding, NoticeKind, RESOLVED, describe_droplets_now, remind_of_clones,
 };
@@ -71,6 +73,8 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
                 && member.health == Health::Unhealthy;
             member.is_draining() || fails_check
         }
+        // After a reload, the hook is tried again.
+        (_, Subject::Hook) => cluster.spec.clone.check.is_some() && !has_hook_passed(cluster),
         // Only the outcome of the next clone shows that additions work again.
         (_, Subject::Notice(NoticeKind::Failure(Work::Addition))) => {
             !observation.backoffs.is_empty() && observation.is_trying_clone()
@@ -81,6 +85,10 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
         }
         _ => false,
     }
+}
+
+fn has_hook_passed(cluster: &ClusterState) -> bool {
+    cluster.observation().is_some_and(|seen| seen.hook_results.trial == HookTrial::Passed)
 }
 
 /// Returns true until the droplet of a finding is healthy, deleted or out of the load balancer.
@@ -123,7 +131,11 @@ fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String 
             _ => "requests succeed again",
         },
         _ if key == NO_HELP => "the trouble that more droplets did not help with is over",
-        _ if key.subject == Subject::Hook => "no clone is marked as unchecked",
+        _ if key.subject == Subject::Hook && has_hook_passed(cluster) => {
+            "`clone.check` passes, and no clone is marked as unchecked"
+        }
+        _ if key.subject == Subject::Hook => "`clone.check` is no longer set",
+        _ if key.subject == Subject::KeptOut => "no clone stays out after an interrupted update",
         _ if key == MISSING_METRICS => "the metrics can be read again",
         _ if alert.sent.facts.contains(&Fact::ErroredBalancer) => "the load balancer works again",
         AlertEvent::CannotScale => "the cluster can be scaled again",

@@ -13,10 +13,10 @@ use crate::model::cluster::{ClusterSpec, Droplet, Health, Member, Observation, R
 
 const LONGEST_DELAY: Duration = Duration::from_secs(10);
 
-/// Returns true if a clone never served, is unhealthy, or has the version that is being rolled
-/// back.
+/// Returns true if a clone never served, is unhealthy, has never passed `clone.check`, or has the version
+/// that is being rolled back.
 pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
-    if member.is_pending() || member.health == Health::Unhealthy {
+    if member.is_pending() || member.health == Health::Unhealthy || member.is_unchecked() {
         return true;
     }
 

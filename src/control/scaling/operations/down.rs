@@ -102,7 +102,9 @@ fn choose_all<'a>(selection: &Selection, context: &PlanContext<'a>) -> Result<Ch
     // `None` leaves the choice of a clone to scaling.
     let targets: Vec<Option<DropletId>> = match selection {
         Selection::Count(count) => vec![None; *count],
-        Selection::Droplets(ids) => ids.iter().copied().map(Some).collect(),
+        Selection::Droplets(ids) | Selection::Exceptions(ids) => {
+            ids.iter().copied().map(Some).collect()
+        }
     };
     let wanted = targets.len();
 
@@ -112,7 +114,7 @@ fn choose_all<'a>(selection: &Selection, context: &PlanContext<'a>) -> Result<Ch
         if let Some(previous) = clones.last() {
             remaining.to_mut().members.retain(|member| member.droplet.id != previous.droplet.id);
         }
-        match choose(target, &PlanContext { observation: &remaining, ..*context }) {
+        match choose(target, selection, &PlanContext { observation: &remaining, ..*context }) {
             Ok(chosen) => clones.extend(observation.member(chosen.droplet.id)),
             Err(refusal) if clones.is_empty() => return Err(refusal),
             Err(refusal) => return Ok(Choice { clones, wanted, limit: Some(refusal) }),
@@ -158,7 +160,11 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
 }
 
 /// Returns this clone, or the one that scaling down would choose.
-fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {
+fn choose<'a>(
+    target: Option<DropletId>,
+    selection: &Selection,
+    context: &PlanContext<'a>,
+) -> Result<&'a Member, Refusal> {
     let PlanContext { observation, spec, policy, options } = *context;
     let is_named_by_person = target.is_some() && options.force;
     if !is_named_by_person && let Some(refusal) = Refusal::of_reserved_clone(observation, spec) {
@@ -172,14 +178,10 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
             .ok_or_else(|| Refusal::NoClone { guests: observation.count_guests() })?,
     };
 
-    // Autoscaling only names a clone in order to replace it, so that clone must still be unhealthy.
-    let is_failing = clone.is_in_rotation() && clone.health == Health::Unhealthy;
-    let is_named_by_autoscaling = target.is_some() && !options.force;
-    if is_named_by_autoscaling && !is_failing {
-        return Err(Refusal::NotRemovable {
-            name: clone.droplet.name.clone(),
-            why: NotRemovable::NotFailing,
-        });
+    if !options.force
+        && let Some(why) = why_no_longer_due(clone, selection, context)
+    {
+        return Err(Refusal::NotRemovable { name: clone.droplet.name.clone(), why });
     }
 
     if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) {
@@ -192,6 +194,24 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
         return Err(Refusal::MassFailure(failure));
     }
     Ok(clone)
+}
+
+/// Checks that the reason for which autoscaling has named a clone still holds.
+fn why_no_longer_due(
+    clone: &Member,
+    selection: &Selection,
+    context: &PlanContext<'_>,
+) -> Option<NotRemovable> {
+    let running = context.observation.count_running_with_retired_base();
+    let is_beyond_maximum = running.is_some_and(|count| count > context.policy.max);
+    let (is_due, why_not) = match selection {
+        Selection::Count(_) => return None,
+        Selection::Droplets(_) => (clone.health == Health::Unhealthy, NotRemovable::NotFailing),
+        Selection::Exceptions(_) => {
+            (clone.is_unchecked() || is_beyond_maximum, NotRemovable::NoException)
+        }
+    };
+    if is_due && clone.is_in_rotation() { None } else { Some(why_not) }
 }
 
 fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {

@@ -82,6 +82,8 @@ pub enum Selection {
     Count(usize),
     /// The clones with these IDs.
     Droplets(Vec<DropletId>),
+    /// The clones with these IDs, as far as they still serve unchecked or beyond the maximum.
+    Exceptions(Vec<DropletId>),
 }
 
 impl Change {

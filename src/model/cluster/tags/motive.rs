@@ -36,6 +36,8 @@ pub(crate) enum Motive {
     TooManyRequests,
     RemovalTakenBack,
     AdditionTakenBack,
+    FailedHook,
+    HarmfulDroplet,
     TrialForVisitors,
     LearnedLimit,
     Probe,
@@ -46,7 +48,7 @@ pub(crate) enum Motive {
 }
 
 /// The word that a tag stores for each motive, and what it means. Released versions read these words.
-static WORDS: [(Motive, &str, &str); 19] = [
+static WORDS: [(Motive, &str, &str); 21] = [
     (Motive::Manual, "manual", "requested by hand"),
     (Motive::Release, "release", "a new version was released"),
     (Motive::Calm, "calm", "all metrics are beyond their scale-down thresholds"),
@@ -65,6 +67,12 @@ static WORDS: [(Motive, &str, &str); 19] = [
     ),
     (Motive::RemovalTakenBack, "removal-taken-back", "visitors suffered after the last removal"),
     (Motive::AdditionTakenBack, "addition-taken-back", "errors rose when the last droplets joined"),
+    (Motive::FailedHook, "failed-the-hook", "an unchecked clone kept failing `clone.check`"),
+    (
+        Motive::HarmfulDroplet,
+        "errors-beyond-the-maximum",
+        "requests failed with a droplet beyond the maximum",
+    ),
     (
         Motive::TrialForVisitors,
         "trial-for-visitors",

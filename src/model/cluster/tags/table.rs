@@ -212,7 +212,7 @@ const OPERATIONS: &[TagKind] = &[
         carrier: Carrier::Clone,
         meaning: "It has joined although `clone.check` [fails for all \
                   droplets](hooks.md#if-the-hook-cannot-pass)",
-        end: "when a new clone passes the hook",
+        end: "when it passes the hook",
         removers: &[Remover::Person],
         signs: &[],
     },

@@ -142,6 +142,9 @@ impl LoadText<'_> {
             {
                 let effect = match backfire.undone_at {
                     Some(_) => "Autoscaling takes that addition back, unless the load needs it.",
+                    None if !self.decision.reason.exceptions().is_empty() => {
+                        "Autoscaling removes the clone that may cause them."
+                    }
                     None => "Autoscaling only removes droplets again once the traffic falls.",
                 };
                 (describe_backfire(backfire), effect)

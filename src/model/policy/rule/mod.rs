@@ -6,7 +6,8 @@
 //!    with their `request_cost`.
 //! 3. The diagnosis corrects the number, for example because visitors suffer while the processors are
 //!    idle. Its priorities are in `evidence::diagnosis::adjust`.
-//! 4. A `surge` of the live samples can raise the number.
+//! 4. A `surge` of the live samples can raise the number. But a clone that serves by `exception` and
+//!    does harm leaves first.
 //! 5. The `limits` cap it, and any refusal holds it back. Late or unknown sources delay a removal in
 //!    `common_step` and `unknown_source`.
 //!
@@ -15,6 +16,7 @@
 mod common_step;
 pub(super) mod decide;
 pub(super) mod evaluate;
+mod exception;
 pub(super) mod forecast;
 mod limits;
 mod motive;

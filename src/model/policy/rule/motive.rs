@@ -80,6 +80,8 @@ impl Decision {
             Reason::Forecast { .. } => Motive::Forecast,
             Reason::BelowMinimum { .. } => Motive::Minimum,
             Reason::AboveMaximum { .. } => Motive::Maximum,
+            Reason::FailsHook { .. } => Motive::FailedHook,
+            Reason::HarmfulDroplet { .. } => Motive::HarmfulDroplet,
             Reason::Unhealthy { name, .. } => Motive::loss(&[name], Loss::Unhealthy),
             _ => Motive::Other,
         }

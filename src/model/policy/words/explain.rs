@@ -97,6 +97,7 @@ impl Decision {
         // A canary and the droplet that it replaces both serve, but count as one in `current`.
         let mut after = self.desired + self.serving.saturating_sub(self.current);
         if self.action == ScalingAction::Down
+            && self.target().is_none()
             && let Some(observation) = observation
         {
             // Unhealthy clones leave first, and each of them spares one that serves.
@@ -163,6 +164,13 @@ impl Decision {
                     fit_name(name, NAME_WIDTH),
                     format_duration(*failing_for)
                 )
+            }
+            Reason::FailsHook { names, .. } => match &names[..] {
+                [name] => format!("{} keeps failing `clone.check`", fit_name(name, NAME_WIDTH)),
+                all => format!("{} unchecked clones keep failing `clone.check`", all.len()),
+            },
+            Reason::HarmfulDroplet { name, .. } => {
+                format!("requests fail with {} beyond the maximum", fit_name(name, NAME_WIDTH))
             }
             Reason::Unknown { metrics, droplets } => explain_missing_data(metrics, droplets),
             Reason::WaitingForSamples { metrics, until } => {

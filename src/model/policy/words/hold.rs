@@ -12,6 +12,7 @@ impl ToAdvice for HoldCause {
             Self::Refused(Refusal::Paused { .. }) => "paused",
             Self::Refused(Refusal::AtMinimum { .. }) => "the minimum is reached",
             Self::Refused(Refusal::AtMaximum { .. }) => "the maximum is reached",
+            Self::Refused(Refusal::HarmfulDroplet { .. }) => "one more droplet caused errors",
             Self::Refused(Refusal::UpOnly) => "scaling down is off",
             Self::Refused(Refusal::Unfinished { .. }) => "an operation is unfinished",
             Self::Refused(other) => return other.to_advice(),

@@ -49,7 +49,7 @@ use crate::util::ink::Ink;
 #[derive(Debug, Clone, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct DoctorArgs {
-    /// Finish or undo interrupted operations and delete expired tags
+    /// Finish or undo interrupted operations, check unchecked clones again, and delete expired tags
     #[arg(long, group = "change")]
     pub(crate) fix: bool,
     /// Add a clone and remove it again, to measure how long that takes in your account
@@ -173,6 +173,7 @@ fn has_half_done_work(observation: &Observation) -> bool {
 fn needs_repair(observation: &Observation, session: &Session) -> bool {
     has_half_done_work(observation)
         || observation.finishing().next().is_some()
+        || (session.spec().clone.check.is_some() && observation.unchecked_clones().next().is_some())
         || !observation.lost.restorable.is_empty()
         || !expired_tags(observation, session.spec(), session.policy()).is_empty()
 }
@@ -182,7 +183,7 @@ async fn repair(
     yes: bool,
     found: &[Diagnosis],
     observation: &Arc<Observation>,
-    controller: Controller,
+    mut controller: Controller,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -194,6 +195,7 @@ async fn repair(
     }
     confirm(yes, "Finish interrupted operations, and delete expired tags?", console)?;
 
+    controller.check_unchecked_clones(observation).await;
     let mut operator = Operator::new(controller, session, console)?;
     operator.controller.clean_up(observation).await;
     let stopped = "exited before the repair was complete. Run the command again";

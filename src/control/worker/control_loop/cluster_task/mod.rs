@@ -505,6 +505,9 @@ impl<'a> ClusterTask<'a> {
         if may_scale && let Some(demand) = controller.demand_preparation(observation) {
             tokio::spawn(demand);
         }
+        if may_scale {
+            controller.watch_hook(observation);
+        }
         // Without autoscaling, what a person has started here continues.
         if may_scale || self.state.operation.is_some() {
             controller.start_drains(observation);

@@ -55,9 +55,9 @@ pub(crate) use spread::{Burden, Busiest, Spread, Uneven, cap_load_averages};
 use steady::Steady;
 use visitors::Visitors;
 pub(crate) use visitors::{
-    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, NOISE, Plateau, RESPONSE_STEPS,
-    RecentTrouble, TroubleSign, VisitorTrial, fails_more_than_on_good_days, is_far_slower,
-    is_mostly_served, known_good_load,
+    Backfire, BeyondMaximum, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, NOISE, Plateau,
+    RESPONSE_STEPS, RecentTrouble, TroubleSign, VisitorTrial, fails_more_than_on_good_days,
+    is_far_slower, is_mostly_served, known_good_load,
 };
 
 use crate::model::cluster::{

@@ -209,8 +209,10 @@ fn first_step_with(
     timeline: &Timeline<'_>,
 ) -> Option<usize> {
     let members = &timeline.evidence.observation.members;
-    let is_of_record =
-        |member: &&Member| member.scaling_record(timeline.evidence.spec).as_ref() == Some(record);
+    let is_of_record = |member: &&Member| {
+        let own = member.scaling_record(timeline.evidence.spec);
+        own.is_some_and(|own| own.at == record.at && own.droplets == record.droplets)
+    };
     let mut clones: Vec<&Member> = members.iter().filter(is_of_record).collect();
     clones.retain(|clone| !timeline.evidence.observation.needs_substitute(clone));
     if clones.iter().any(|clone| clone.is_pending()) {

@@ -8,6 +8,7 @@
 //! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
 //! ceiling and the hold while most requests fail, `unanswered` leaves only the hold if a crawler may
 //! be the cause, `person` sets aside what came before a person's change, and `stall` only chooses words.
+//! `retired_base` notices that the droplet beyond `max` does harm.
 //!
 //! These rules only hold back autoscaling's own removals, and never those of a release, a replacement,
 //! a person or a lowered maximum.
@@ -22,6 +23,7 @@ mod overload;
 mod person;
 mod probe;
 mod removal;
+mod retired_base;
 mod stall;
 mod step;
 mod trial;
@@ -35,6 +37,7 @@ pub(crate) use bottleneck::{Backfire, Plateau};
 use jiff::Timestamp;
 pub(crate) use limit::Limit;
 pub(super) use overload::Overload;
+pub(crate) use retired_base::BeyondMaximum;
 use step::TrafficStep;
 pub(crate) use step::{CLEARLY_MORE, NOISE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(crate) use trial::{Halt, VisitorTrial};
@@ -42,7 +45,7 @@ pub(crate) use trouble::TroubleSign;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
 
-use super::Evidence;
+use super::{Evidence, Past};
 use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile};
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::rule::target::round_up;
@@ -78,6 +81,7 @@ pub struct Visitors {
     pub trial: Option<VisitorTrial>,
     pub plateau: Option<Plateau>,
     pub backfire: Option<Backfire>,
+    pub beyond_maximum: Option<BeyondMaximum>,
     pub limit: Option<Limit>,
     /// Whether the present trouble began while the limit was probed.
     pub has_probe_failed: bool,
@@ -131,7 +135,9 @@ impl Visitors {
         if !evidence.counts_requests() {
             return Self::default();
         }
-        let timeline = Timeline::new(evidence);
+        let records = retired_base::records_without_it(evidence);
+        let past = Past { records: &records, ..evidence.past };
+        let timeline = Timeline::new(Evidence { past, ..evidence });
         let mut visitors = Self { are_known: timeline.newest().is_some(), ..Self::default() };
 
         // Thresholds keep the rule of `scale.go`, so they only get the hold.
@@ -157,6 +163,7 @@ impl Visitors {
             visitors.has_probe_failed =
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
+        visitors.beyond_maximum = BeyondMaximum::find(trouble_with_proof, &timeline);
         visitors.remember(&timeline);
         if !has_targets {
             return visitors;

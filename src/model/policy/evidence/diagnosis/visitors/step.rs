@@ -66,6 +66,11 @@ impl TrafficStep {
         Some(self.rate / self.serving?)
     }
 
+    /// Returns the requests per second that each droplet has served at least, in trouble or not.
+    pub fn served_load(&self) -> Option<f64> {
+        Some(self.successes / self.most_serving?)
+    }
+
     pub fn p95_ms(&self) -> Option<f64> {
         telling_p95_ms(&self.responses)
     }

@@ -1,0 +1,98 @@
+//! A retired base droplet serves nobody, but it runs. Its owner may have chosen `max` by the connections
+//! of a database, so the droplet that takes its place can be one too many.
+//!
+//! Errors that rise as that droplet joins are no proof, because a rush or an unrelated outage looks the
+//! same. So it only leaves if the others can serve without it, and it may return if requests fail anyway.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use super::step::{CLEARLY_MORE, TrafficStep, whole_droplets};
+use super::trouble::Trouble;
+use super::{Evidence, MEMORY, Timeline};
+use crate::model::cluster::{Motive, ScalingRecord, elapsed};
+
+/// A sample that ends sooner after a removal can still show the errors of the removed droplet.
+const STEPS_TO_SHOW_REMOVAL: u32 = 2;
+
+/// What the responses say about the droplet beyond `max`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BeyondMaximum {
+    MayCauseErrors,
+    /// It was removed for that, and autoscaling does not add it again yet.
+    TakenBack {
+        remaining: Duration,
+    },
+}
+
+impl BeyondMaximum {
+    pub(super) fn find(trouble: Option<&Trouble>, timeline: &Timeline<'_>) -> Option<Self> {
+        let Evidence { observation, policy, .. } = timeline.evidence;
+        if observation.count_running_with_retired_base()? > policy.max
+            && trouble.is_some_and(|trouble| may_cause_errors(trouble, timeline))
+        {
+            return Some(Self::MayCauseErrors);
+        }
+        remaining_wait(timeline).map(|remaining| Self::TakenBack { remaining })
+    }
+}
+
+/// Returns true if requests keep failing, and one droplet could be the cause and could be spared.
+fn may_cause_errors(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let present = timeline.present_droplets() as f64;
+    let fails_with_all = |step: &TrafficStep| {
+        let has_all = step.serving.is_some_and(|serving| serving > present - 0.01);
+        step.is_failing() && has_all && !step.is_in_release
+    };
+    if !timeline.steps.last_chunk::<2>().is_some_and(|steps| steps.iter().all(fails_with_all)) {
+        return false;
+    }
+
+    let Some(newest) = timeline.newest() else { return false };
+    let steps = timeline.steps.iter().filter(|step| step.at >= timeline.resized_at);
+    let Some(proven_load) = steps.filter_map(TrafficStep::served_load).reduce(f64::max) else {
+        return false;
+    };
+
+    let is_load_proven = newest.load().is_some_and(|load| load <= proven_load);
+    let unusual_share = newest.error_share() - trouble.usual_error_share();
+    let is_within_one_share = unusual_share <= CLEARLY_MORE / present;
+    // The proof lags behind rising traffic, so the others get a margin.
+    let can_be_spared = newest.successes < (present - 1.0) * proven_load * CLEARLY_MORE;
+    is_load_proven && is_within_one_share && can_be_spared
+}
+
+/// Returns how long the droplet stays away. Any other scaling ends that wait, and so do errors without
+/// the droplet, because an unrelated outage may have got it removed.
+fn remaining_wait(timeline: &Timeline<'_>) -> Option<Duration> {
+    let Evidence { observation, policy, past, .. } = timeline.evidence;
+    let removal = past.records.last().filter(|it| it.motive() == Motive::HarmfulDroplet)?;
+    let newest = timeline.newest()?;
+
+    let is_removal_shown =
+        elapsed(removal.at, newest.at) >= timeline.step_length() * STEPS_TO_SHOW_REMOVAL;
+    if is_removal_shown && newest.is_failing() {
+        return None;
+    }
+    policy.paced(MEMORY).checked_sub(elapsed(removal.at, observation.at))
+}
+
+/// Returns the scaling records with counts that leave out a retired base droplet, as the samples do. No tag
+/// says when it was retired, but a record from before that counts no more droplets than served at its time.
+pub(super) fn records_without_it(evidence: Evidence<'_>) -> Cow<'_, [ScalingRecord]> {
+    let Evidence { observation, past, .. } = evidence;
+    if observation.retired_base().is_none() {
+        return Cow::Borrowed(past.records);
+    }
+
+    let mut records = past.records.to_vec();
+    for record in &mut records {
+        let earlier = observation.history.partition_point(|sample| sample.at <= record.at);
+        let serving = observation.history[..earlier].last().map_or(0.0, |sample| sample.serving);
+        if record.from as f64 > whole_droplets(serving) {
+            record.from = record.from.saturating_sub(1);
+            record.to = record.to.saturating_sub(1);
+        }
+    }
+    Cow::Owned(records)
+}

@@ -1,0 +1,44 @@
+//! Two kinds of clones serve by exception: one that has joined without passing `clone.check`, and the one
+//! beyond `max` beside a retired base droplet. If they do harm, they leave although a target wants them,
+//! because a target only sees the load.
+
+use crate::model::cluster::{ClusterSpec, Member, Observation};
+use crate::model::policy::evidence::diagnosis::{BeyondMaximum, LoadDiagnosis};
+use crate::model::policy::{Policy, Reason};
+
+/// Autoscaling leaves protected clones alone, and those that a release needs.
+const NOT_REQUESTED: bool = false;
+
+/// Names the clones that have to leave, as far as the minimum can spare them.
+pub(super) fn reason_to_remove(
+    diagnosis: &LoadDiagnosis,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Option<Reason> {
+    let spare = observation.serving().count().saturating_sub(policy.min.max(1));
+    if spare == 0 {
+        return None;
+    }
+
+    let failing_ids = &observation.hook_results.failing_clones;
+    let failing: Vec<&Member> = observation
+        .removable(spec, NOT_REQUESTED)
+        .filter(|clone| clone.serves() && clone.is_unchecked())
+        .filter(|clone| failing_ids.contains(&clone.droplet.id))
+        .take(spare.min(policy.max_step.unwrap_or(usize::MAX)))
+        .collect();
+    if !failing.is_empty() {
+        return Some(Reason::FailsHook {
+            droplets: failing.iter().map(|clone| clone.droplet.id).collect(),
+            names: failing.iter().map(|clone| clone.droplet.name.clone()).collect(),
+        });
+    }
+
+    if diagnosis.visitors.beyond_maximum != Some(BeyondMaximum::MayCauseErrors) {
+        return None;
+    }
+    // The newest clone is the one that has found too few connections.
+    let clone = observation.next_to_remove(spec, NOT_REQUESTED).filter(|clone| clone.serves())?;
+    Some(Reason::HarmfulDroplet { droplet: clone.droplet.id, name: clone.droplet.name.clone() })
+}

@@ -1,0 +1,85 @@
+//! The rules for the visitors while a retired base droplet runs beside the others.
+
+use super::story::Story;
+use crate::model::cluster::{DropletStatus, Motive, RETIRED_TAG};
+use crate::model::policy::{Reason, Refusal, ScalingAction};
+
+/// A retired base droplet, and this many clones.
+fn retired(clones: usize, max: usize) -> Story {
+    let mut story = Story::new(clones + 1);
+    story.policy.max = max;
+    let base = &mut story.observation.members[0];
+    base.attached = false;
+    base.droplet.tags.push(RETIRED_TAG.to_owned());
+    story
+}
+
+/// With `max = 4`, three clones have served 80 requests a second each, and a fourth has joined.
+fn beyond_maximum() -> Story {
+    retired(3, 4).fine(30, 150.0).fine(3, 240.0).scaled_to(5, Motive::Other)
+}
+
+fn failing(story: Story, samples: usize, rate: f64, share: f64) -> Story {
+    story.with_samples(samples, rate, share, 100.0)
+}
+
+fn is_removed(story: &Story) -> bool {
+    matches!(story.decision().reason, Reason::HarmfulDroplet { .. })
+}
+
+fn has_to_wait(story: &Story) -> bool {
+    let refusals = story.decision().blocked_by;
+    refusals.iter().any(|refusal| matches!(refusal, Refusal::HarmfulDroplet { .. }))
+}
+
+#[test]
+fn the_droplet_beyond_the_maximum_leaves_although_the_target_wants_it() {
+    let story = failing(beyond_maximum(), 1, 240.0, 0.15);
+    assert!(!is_removed(&story));
+
+    let story = failing(story, 1, 240.0, 0.15);
+    let decision = story.decision();
+    assert_eq!((decision.wanted, decision.desired), (ScalingAction::Down, 3));
+    assert_eq!(story.cause(), "requests fail with web004 beyond the maximum");
+}
+
+#[test]
+fn it_stays_if_it_cannot_be_the_cause_or_cannot_be_spared() {
+    assert!(!is_removed(&failing(beyond_maximum(), 3, 240.0, 0.6)), "an outage");
+    assert!(!is_removed(&failing(beyond_maximum(), 3, 440.0, 0.15)), "a rush");
+    assert!(!is_removed(&failing(beyond_maximum(), 3, 320.0, 0.08)), "the others are too few");
+
+    let harmed = failing(beyond_maximum(), 2, 240.0, 0.15);
+    let mut at_minimum = harmed.clone();
+    at_minimum.policy.min = 4;
+    assert!(!is_removed(&at_minimum));
+
+    let mut within_maximum = harmed.clone();
+    within_maximum.policy.max = 5;
+    assert!(!is_removed(&within_maximum));
+
+    let mut base_is_off = harmed;
+    base_is_off.observation.members[0].droplet.status = DropletStatus::Off;
+    assert!(!is_removed(&base_is_off));
+}
+
+#[test]
+fn it_stays_away_for_six_hours_unless_requests_fail_anyway() {
+    let removed = failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, Motive::HarmfulDroplet);
+    assert!(has_to_wait(&removed.clone().fine(170, 240.0)));
+    assert!(!has_to_wait(&removed.clone().fine(181, 240.0)));
+    assert!(!has_to_wait(&failing(removed.clone(), 3, 240.0, 0.15)));
+
+    let mut raised = removed.fine(5, 240.0);
+    raised.policy.min = 4;
+    assert!(!has_to_wait(&raised));
+}
+
+#[test]
+fn a_single_harmful_trial_is_taken_back_beside_a_retired_base_droplet() {
+    let slow = retired(4, 50).fine(30, 220.0).overloaded(4, 220.0, 0.0);
+    assert_eq!(slow.desired(), 5);
+
+    let tried = slow.scaled_to(6, Motive::TrialForVisitors);
+    assert_eq!(failing(tried, 2, 220.0, 0.12).desired(), 4);
+}
