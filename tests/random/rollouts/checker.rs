@@ -40,7 +40,10 @@ const STEADY: f64 = 1.1;
 pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
     let checker = Checker { shift, outcome };
     let mut faults: Vec<String> = outcome.violations.iter().map(ToString::to_string).collect();
-    for pair in outcome.ticks.windows(2) {
+    // Clones that fail every request can neither end an overload nor be missed.
+    let do_clones_help = !shift.exception.is_some_and(|it| it.are_clones_broken);
+    for pair in outcome.ticks.windows(2).filter(|pair| do_clones_help || !pair[0].has_needless_mark)
+    {
         faults.extend(checker.check_departure(&pair[0], &pair[1]));
     }
     for attempt in &outcome.attempts {
@@ -48,7 +51,9 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
         faults.extend(checker.check_room(attempt));
         faults.extend(failures::check(attempt, shift, outcome));
     }
-    faults.extend(checker.check_lasting_overload());
+    if do_clones_help {
+        faults.extend(checker.check_lasting_overload());
+    }
     faults.extend(checker.check_repetition());
     faults
 }

@@ -6,6 +6,7 @@
 
 mod breaks;
 mod checker;
+mod exceptions;
 mod failures;
 mod random;
 mod releases;

@@ -20,6 +20,7 @@ use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::exceptions::{AFTERMATH, Check, Exception};
 use super::shift::{HANGING, Patch, Shift, Task};
 use crate::driving;
 use crate::driving::Drive;
@@ -66,6 +67,8 @@ pub struct Tick {
     pub is_rolled_back: bool,
     pub is_base_out: bool,
     pub is_base_retired: bool,
+    /// Whether a clone serves unchecked, although another droplet can pass `clone.check`.
+    pub has_needless_mark: bool,
 }
 
 impl Tick {
@@ -162,6 +165,7 @@ struct Stage {
     cloud: Arc<SimulatedCloud>,
     setup: ClusterSetup,
     nonces: Nonces,
+    check: Option<Arc<Check>>,
     is_strict: bool,
     retires_base: bool,
     patch: Patch,
@@ -213,9 +217,15 @@ fn removal_seconds(world: &World) -> Vec<u64> {
 impl Stage {
     fn new(shift: &Shift) -> Self {
         let simulation = Simulation::start(&shift.scenario(), shift.seed, EPOCH_S);
+        let check = shift.exception.map(|it| Arc::new(Check::new(simulation.world.clone(), it)));
+        let mut cloud = simulation.cloud();
+        if let Some(check) = &check {
+            cloud = cloud.with_hooks(check.clone());
+        }
 
         Self {
-            cloud: Arc::new(simulation.cloud()),
+            cloud: Arc::new(cloud),
+            check,
             world: simulation.world,
             setup: shift.setup(),
             nonces: simulation.nonces,
@@ -241,7 +251,10 @@ impl Stage {
         let mut surge = shift.surge;
         let mut calm_from_second = None;
         loop {
-            let tick = self.world.with(|world| truth(world, self.second()));
+            let mut tick = self.world.with(|world| truth(world, self.second()));
+            if let Some(check) = &self.check {
+                tick.has_needless_mark = self.world.with(|world| check.has_needless_mark(world));
+            }
             if let Some(due) = surge.take_if(|surge| tick.successors >= surge.successors) {
                 let count = tick.serving.len() as f64;
                 let idle = count * IDLE_SHARE;
@@ -302,6 +315,12 @@ impl Stage {
             let attempt = Attempt { task, from_second, until_second: self.second(), result };
             self.outcome.lock().unwrap().attempts.push(attempt);
         }
+        if let Some(check) = &self.check {
+            sleep(PAUSE_BETWEEN_TASKS).await;
+            check.end_rush();
+            self.world.with(|world| world.set_load_factor(1.0));
+            sleep(AFTERMATH).await;
+        }
         sleep(PAUSE_BETWEEN_TASKS).await;
     }
 
@@ -330,7 +349,13 @@ impl Stage {
                 first.and(second)
             }
             Task::Rush => {
-                let rate = shift.max as f64 * RUSH_PERCENT;
+                let mut rate = shift.max as f64 * RUSH_PERCENT;
+                if let Some(check) = &self.check {
+                    check.start_rush(shift);
+                }
+                if shift.exception.is_some_and(|it| it.lacks_connections) {
+                    rate = Exception::rate_with_spare(shift.max);
+                }
                 self.world.with(|world| world.set_load_factor(rate / shift.rate()));
                 sleep(RUSH_TIME).await;
                 Ok(())
@@ -497,6 +522,7 @@ fn truth(world: &World, second: u64) -> Tick {
             .droplets()
             .any(|it| it.name == "web-base" && members.contains_key(&it.id)),
         is_base_retired: world.droplets().any(|droplet| droplet.tags.contains(RETIRED_TAG)),
+        has_needless_mark: false,
         is_rolled_back: release.is_some_and(|release| release.state == ReleaseState::Rejected),
     }
 }

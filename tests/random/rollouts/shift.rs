@@ -6,6 +6,7 @@ use std::time::Duration;
 use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 
+use super::exceptions::Exception;
 use crate::assumptions::reports::Reports;
 
 /// A trouble that passes the health check, but lets every request time out.
@@ -114,6 +115,8 @@ pub struct Shift {
     pub do_clients_leave: bool,
     pub patch: Patch,
     pub late_flaw: Option<LateFlaw>,
+    /// What goes wrong in a [`Task::Rush`].
+    pub exception: Option<Exception>,
     pub ramps: Vec<Ramp>,
     pub surge: Option<Surge>,
     /// The fields of each of the scenario's `troubles`.
@@ -144,6 +147,7 @@ impl Shift {
             do_clients_leave: false,
             patch: Patch::default(),
             late_flaw: None,
+            exception: None,
             ramps: Vec::new(),
             surge: None,
             troubles: Vec::new(),

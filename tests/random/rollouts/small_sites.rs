@@ -6,6 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use super::checker::check;
+use super::exceptions::{self, Exception};
 use super::run::{Attempt, Outcome, TICK_S, Tick, run};
 use super::shift::{Shift, Task};
 use crate::random::seeds::{chosen_seeds, try_seeds};
@@ -33,6 +34,9 @@ fn draw(seed: u64) -> Shift {
     shift.has_service = seed.is_multiple_of(2);
     if shift.has_service {
         shift.tasks.push(Task::Rush);
+        if !seed.is_multiple_of(8) {
+            Exception::draw(&mut shift, rng);
+        }
     }
     shift
 }
@@ -60,8 +64,10 @@ fn check_drift(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<St
 /// Checks that a task ends as it should, and that no release leaves the old version serving.
 fn check_end(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<String> {
     let end = after(attempt, outcome);
+    let do_all_help =
+        shift.exception.is_none_or(|it| !it.are_clones_broken && !it.lacks_connections);
     let fault = match attempt.task {
-        Task::Rush if end.serving.len() < shift.max => "lacks a droplet",
+        Task::Rush if do_all_help && end.serving.len() < shift.max => "lacks a droplet",
         Task::Release if !end.is_base_out => "leaves the old version serving",
         Task::Rollback if attempt.result != Some(Ok(())) => "fails",
         Task::Rollback if !end.is_base_out => "returns the base droplet",
@@ -86,6 +92,7 @@ fn try_seed(seed: u64) -> Option<String> {
         faults.extend(check_end(attempt, &shift, &outcome));
     }
     faults.extend(check_refusals(&shift, &outcome));
+    faults.extend(exceptions::check(&shift, &outcome));
     (!faults.is_empty()).then(|| format!("seed {seed}: {faults:?}\n{shift:?}\n{outcome}"))
 }
 
