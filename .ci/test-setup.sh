@@ -12,6 +12,7 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/bin/celery ] || [ ! -d /usr/lib/python3/dist-packages/redis ]; then
     .ci/apt-install celery python3-redis
   fi
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || .ci/apt-install postgresql
 
   # For tests/multiplexers/run.
   hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect

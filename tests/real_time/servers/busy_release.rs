@@ -87,3 +87,46 @@ fn a_small_cluster_has_all_its_places_for_a_rush_after_two_releases_and_a_rollba
     assert!(!site.api.members().contains(&"base".to_owned()));
     assert_none_failed(proxy);
 }
+
+mod nightly {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::servers::postgres::Database;
+
+    /// With a sample each second, these stand for an hour.
+    const REQUESTS_OF_AN_HOUR: f64 = 30.0 * 200.0;
+
+    #[test]
+    #[ignore = "needs Linux, haproxy and PostgreSQL"]
+    fn a_busy_hour_ends_without_errors_if_the_database_has_no_room_for_a_fifth_droplet() {
+        let clock = TrafficClock::new();
+        let world = SharedWorld::new(&scenario(1, 0.4), 1, clock.clone()).unwrap();
+        let site = Site { api: Api::serve(world), home: tempfile::tempdir().unwrap() };
+        let settings = "min = 2\nmax = 4\nscaling_interval = '10s'";
+        let names = NAMES.replace("load = 90.0", "load = 0.5");
+        let timing = TIMING.replace("drain = 0", "drain = 3\nmetrics_window = '3s'");
+        site.configure(&format!("{names}{settings}\n{timing}"));
+        let database = Arc::new(Database::start());
+        let proxy = Proxy::start(&site.api.world, &clock, site.home.path());
+        proxy.use_database(&database, &site.api.world);
+
+        site.api.world.with(|world| world.add_built_image("second", Flaw::None));
+        site.run("deploy second --yes", 0);
+        assert!(proxy.responses().1 < 1.0);
+
+        // Three droplets can serve this, but the threshold wants four.
+        let mut service = site.start("auto --watch --every 1s");
+        site.api.world.with(|world| world.set_load_factor(2.4));
+        poll::until("errors", || proxy.responses().1 > 10.0);
+        poll::until("removal", || site.api.droplets().len() == 4);
+
+        let (good, failed) = proxy.responses();
+        poll::until("the busy hour", || proxy.responses().0 > good + REQUESTS_OF_AN_HOUR);
+        service.child.kill().unwrap();
+
+        println!("{failed} of {} requests failed", proxy.responses().0 + failed);
+        assert!(proxy.responses().1 <= failed);
+        assert_eq!(site.versions(), ["second"; 3]);
+    }
+}

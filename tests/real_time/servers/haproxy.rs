@@ -11,13 +11,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::simulator::{SharedWorld, Traffic, World};
 use jiff::Timestamp;
+
+use super::postgres::Database;
 
 const SERVERS: usize = 16;
 const HANG: Duration = Duration::from_millis(50);
@@ -72,6 +74,7 @@ struct Shared {
     is_over: AtomicBool,
     is_update_bad: AtomicBool,
     do_late_droplets_hang: AtomicBool,
+    database: OnceLock<Weak<Database>>,
 }
 
 pub struct Proxy {
@@ -93,6 +96,7 @@ impl Proxy {
             is_over: AtomicBool::new(false),
             is_update_bad: AtomicBool::new(false),
             do_late_droplets_hang: AtomicBool::new(false),
+            database: OnceLock::new(),
         });
         let servers: Vec<SocketAddr> =
             (0..SERVERS).map(|position| shared.serve(position)).collect();
@@ -138,6 +142,16 @@ impl Proxy {
     /// one, it passes its health check, and fails every request.
     pub fn set_update(&self, is_bad: bool) {
         self.shared.is_update_bad.store(is_bad, Relaxed);
+    }
+
+    /// Lets each request need a connection to this database. The caller keeps it, so that it ends with
+    /// the test.
+    pub fn use_database(&self, database: &Arc<Database>, world: &SharedWorld) {
+        world.with(|world| {
+            self.shared.connect_pools(database);
+            self.shared.database.set(Arc::downgrade(database)).unwrap();
+            self.shared.follow(world);
+        });
     }
 
     /// Returns how many requests have succeeded so far, and how many have got a server error.
@@ -209,11 +223,27 @@ impl Shared {
         }
         let is_dropped = ((number * 37 % 100 + 1) as f64) <= backend.dropped_percent;
         let is_faulty = backend.image == "faulty" && number.is_multiple_of(5);
-        let fails = backend.is_broken || backend.has_bad_update || is_faulty || is_dropped;
+        let lacks_connection =
+            self.database().is_some_and(|it| it.query(&backend.name, number).is_none());
+        let fails = backend.is_broken
+            || backend.has_bad_update
+            || is_faulty
+            || is_dropped
+            || lacks_connection;
         let status = if fails { 500 } else { 200 };
         stream
             .write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())
             .ok()
+    }
+
+    fn database(&self) -> Option<Arc<Database>> {
+        self.database.get()?.upgrade()
+    }
+
+    fn connect_pools(&self, database: &Database) {
+        let backends = self.backends.lock().unwrap();
+        let running = backends.values().filter(|backend| backend.is_on);
+        database.follow(&running.map(|backend| backend.name.as_str()).collect());
     }
 
     fn ask(&self, command: &str) -> String {
@@ -276,5 +306,10 @@ impl Shared {
         }
         let late = backends.values().filter(|it| it.image == "late" && it.is_member);
         self.do_late_droplets_hang.fetch_or(late.count() >= 2, Relaxed);
+        drop(backends);
+
+        if let Some(database) = self.database() {
+            self.connect_pools(&database);
+        }
     }
 }

@@ -1,5 +1,5 @@
 //! The tests that start real servers on this machine: `sshd`, load balancers, web servers, Redis,
-//! Celery and Prometheus. They are ignored, because a fresh machine has none of these.
+//! PostgreSQL, Celery and Prometheus. They are ignored, because a fresh machine has none of these.
 
 mod account;
 mod busy_release;
@@ -13,6 +13,7 @@ mod interface;
 mod local_hooks;
 mod log_summary;
 mod logs;
+mod postgres;
 mod prepare;
 mod probe;
 mod queue;
