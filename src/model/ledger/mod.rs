@@ -26,7 +26,7 @@ pub(crate) use fold::{Detail, Group};
 pub(crate) use words::{Length, name_setting};
 
 use super::cluster::{
-    Droplet, DropletId, Nonce, Observation, ScalingRecord, Task, WorkRecord, WorkResult,
+    Droplet, DropletId, Lock, Nonce, Observation, ScalingRecord, Task, WorkRecord, WorkResult,
 };
 use super::release::PastRelease;
 
@@ -189,7 +189,12 @@ impl WorkOnDroplet {
             "power_on" => matches!(self.task, Task::PowerOn | Task::Recover),
             _ => false,
         };
-        let ended_at = self.ended_at.or(entry.end().map(|end| end.at));
+        let mut ended_at = self.ended_at.or(entry.end().map(|end| end.at));
+        // Work that was killed has ended with its lock, of which only the first lease is known. A
+        // scaling outlasts its lock, because any machine continues it.
+        if entry.progress == Progress::Unknown && !self.task.is_scaling() {
+            ended_at = Some(self.started_at + Lock::LEASE);
+        }
         // The times in a tag are rounded down to seconds.
         let is_running = self.started_at <= at + Duration::from_secs(1)
             && ended_at.is_none_or(|end| at <= end + Duration::from_secs(1));

@@ -134,6 +134,23 @@ fn a_removal_has_requested_its_actions_however_long_it_took_but_no_others() {
 }
 
 #[test]
+fn killed_work_has_requested_no_action_after_the_end_of_its_lock() {
+    let tasks =
+        [(Task::Reboot, "reboot"), (Task::PowerCycle, "power_cycle"), (Task::PowerOn, "power_on")];
+    for (task, action) in tasks {
+        let start = WorkRecord::new(at(0), Nonce::new(1), task, "ci-7");
+        let record = WorkRecord { droplets: vec![DropletId(6)], name: "web006".into(), ..start };
+        let killed = ledger(&[], slice::from_ref(&record));
+        let running = BTreeSet::from([record.nonce.clone()]);
+        let running = Ledger::new(Records { work: vec![record], running, ..Records::default() });
+        let is_of = |it: &Ledger, second| it.requester(DropletId(6), action, at(second)).is_some();
+
+        assert!(is_of(&killed, 70) && is_of(&running, 600), "{action}");
+        assert!(!is_of(&killed, 600) && !is_of(&killed, 3 * DAY_S), "{action}");
+    }
+}
+
+#[test]
 fn a_recovery_is_a_detail_of_each_operation_that_it_continues() {
     let additions = [scaling(0, (3, 4), &["web004"]), scaling(5, (4, 5), &["web005"])];
     let work = [start(&additions[0], 1, &[4]), start(&additions[1], 2, &[5])];
