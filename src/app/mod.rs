@@ -4,3 +4,5 @@
 pub mod commands;
 pub(crate) mod program;
 pub mod service;
+
+pub use program::unfinished::unfinished;

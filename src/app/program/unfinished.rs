@@ -2,15 +2,15 @@
 
 use crate::control::scaling::{Kind, OperationState, Outcome, Phase, how_to_check};
 use crate::control::worker::{
-    AppState, ClusterState, Command, EventKind, WaitingChange, cluster_flag,
+    AppState, ClusterState, Command, EventKind, SeriesState, WaitingChange, cluster_flag,
 };
-use crate::model::cluster::{Advice, Member, PROTECT_TAG, advise, short_list};
+use crate::model::cluster::{Advice, Member, PROTECT_TAG, ToAdvice, advise, short_list};
 use crate::util::advice::{dropscale, tag_droplet};
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
     let mut lines = Vec::new();
-    for cluster in &before.clusters {
+    for (cluster, stopped) in before.clusters.iter().zip(&after.clusters) {
         for check in cluster.checks() {
             let latest = find_again(check, after).unwrap_or(check);
             if latest.outcome.as_ref().is_some_and(Outcome::is_done) && !latest.is_unchecked() {
@@ -25,7 +25,7 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
                 lines.push(describe(shown, cluster, before));
             }
         }
-        lines.extend(describe_series(cluster, before));
+        lines.extend(describe_series(cluster, stopped, before));
         let Some(operation) = cluster.running_change() else {
             lines.extend(describe_arrivals(cluster, before));
             continue;
@@ -42,20 +42,30 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<Advice> {
 }
 
 /// Describes the step that a series was at, and how to go on with the droplets that are left.
-fn describe_series(cluster: &ClusterState, state: &AppState) -> Vec<Advice> {
-    let (Some(running), Some(observation)) = (cluster.running_series(), cluster.observation())
-    else {
-        return Vec::new();
+fn describe_series(before: &ClusterState, after: &ClusterState, state: &AppState) -> Vec<Advice> {
+    let step = before.running_series().and_then(SeriesState::running_step);
+    let mut lines = Vec::from_iter(step.map(|step| describe(step, before, state)));
+
+    let (Some(latest), Some(observation)) = (&after.series, after.observation()) else {
+        return lines;
     };
-    let series = &running.series;
-    let mut lines = Vec::from_iter(running.running_step().map(|it| describe(it, cluster, state)));
-    if series.waiting.is_empty() || state.demo {
+    let had_ended =
+        before.series.as_ref().is_some_and(|it| it.number == latest.number && it.end.is_some());
+    if had_ended || state.demo {
         return lines;
     }
 
-    let rest = series.command_for_rest(observation);
-    let advice = advise!("The series in {} has stopped. To go on, run {}", cluster.spec.name, rest);
-    lines.push(advice.with_flags(&cluster_flag(state, cluster)));
+    // The series may not have had the time to report its last step.
+    let mut series = latest.series.clone();
+    series.sort_out_started(None);
+    let mut sentences: Vec<Advice> =
+        series.describe_doubts().iter().map(ToAdvice::to_advice).collect();
+    sentences.extend(series.advise_on_rest(observation));
+    if !sentences.is_empty() {
+        let rest = Advice::join(sentences, ". ");
+        let advice = advise!("The series in {} has stopped. {}", after.spec.name, rest);
+        lines.push(advice.with_flags(&cluster_flag(state, before)));
+    }
     lines
 }
 

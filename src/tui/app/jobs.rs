@@ -93,7 +93,7 @@ impl App {
         let earlier = settings.earlier_marks.remove(&cluster);
         let is_command = series.work.command().is_some();
 
-        if !series.waiting.is_empty() {
+        if !series.waiting.is_empty() || !series.doubtful.is_empty() {
             let rest = series.waiting.iter().map(|left| (left.id, left.name.clone())).collect();
             let before = std::mem::replace(marks, rest);
             if is_command {

@@ -99,7 +99,7 @@ pub(super) fn way_on(context: &Context) -> Option<Part> {
     let theme = context.theme();
     let is_usual_reboot = state.series.work == RollingWork::Reboot(RebootMethod::Graceful);
     // After a failure, the person has to read its cause first.
-    if is_usual_reboot && end.problem.is_none() {
+    if is_usual_reboot && end.problem.is_none() && !end.is_for_release {
         let key = reboot_key(context);
         let effect = format!("goes on with {}", plural(left.len(), "marked droplet"));
         let part = Part::of_key(&key, "goes on rebooting", theme);

@@ -7,6 +7,7 @@ use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
 use super::series::with_settings;
+use crate::poll;
 use crate::release::site::{Running, Site};
 use crate::sample::sample;
 use crate::simulated_api::Api;
@@ -87,22 +88,54 @@ fn nothing_is_added_for_a_base_droplet_that_is_only_out() {
     assert!(code == 3 && api.is_unchanged(), "{document}");
 }
 
+/// Starts `run --rolling` with a stand-in for `ssh`, which runs the command on this machine.
+fn start_rolling(site: &Site, arguments: &str) -> Running {
+    let ssh = site.home.path().join("ssh");
+    let script = "#!/bin/sh\n[ \"$2\" = -G ] && exit\nfor line; do :; done\nexec sh -c \"$line\"\n";
+    fs::write(&ssh, script).unwrap();
+    fs::set_permissions(&ssh, fs::Permissions::from_mode(0o755)).unwrap();
+
+    let mut run = site.command(&format!("run --rolling {arguments}"));
+    run.env("PATH", format!("{}:/usr/bin:/bin", site.home.path().display()));
+    Running::start(run)
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_clone_that_stays_is_named_with_the_line_that_gives_it_the_command() {
+    let site = Site::new(1, "");
+    take_out_base(&site.api, "dropscale-retired");
+    let script = site.home.path().join("update");
+    let wait = "touch \"$0.started\"; until [ -e \"$0.ends\" ]; do sleep 0.1; done";
+    fs::write(&script, wait).unwrap();
+
+    let running = start_rolling(&site, &format!("--yes --on web001 -- sh {}", script.display()));
+    poll::until("the command", || script.with_extension("started").exists());
+    site.api.tag("web002", "dropscale:protect");
+    fs::write(script.with_extension("ends"), "").unwrap();
+
+    let ended = running.end();
+    let line = ended.document["temporary_clone"]["missed_command"].as_str().unwrap_or_default();
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+    assert!(line.contains("--on web002") && line.contains("update"), "{}", ended.text);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn after_a_failure_the_line_to_go_on_only_has_the_droplets_that_are_left() {
+    let site = Site::new(2, "");
+    let ended = start_rolling(&site, "-- false").end();
+    assert_eq!(ended.code, Some(1), "{}", ended.text);
+    ended.says(&format!("--on {},base ", site.api.id("web001")));
+}
+
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_rolling_command_only_removes_the_clone_after_a_success() {
     for (command, code) in [("true", 0), ("false", 1)] {
         let site = Site::new(1, "");
         take_out_base(&site.api, "dropscale-retired");
-        // This stands in for `ssh`, and runs the command on this machine.
-        let ssh = site.home.path().join("ssh");
-        let script =
-            "#!/bin/sh\n[ \"$2\" = -G ] && exit\nfor line; do :; done\nexec sh -c \"$line\"\n";
-        fs::write(&ssh, script).unwrap();
-        fs::set_permissions(&ssh, fs::Permissions::from_mode(0o755)).unwrap();
-
-        let mut run = site.command(&format!("run --rolling --yes --on web001 -- {command}"));
-        run.env("PATH", format!("{}:/usr/bin:/bin", site.home.path().display()));
-        let ended = Running::start(run).end();
+        let ended = start_rolling(&site, &format!("--yes --on web001 -- {command}")).end();
 
         assert_eq!(ended.code, Some(code), "{}", ended.text);
         assert_eq!(ended.document["temporary_clone"]["removed"], code == 0, "{}", ended.text);

@@ -1,15 +1,16 @@
-//! A rollback waits for no addition and no release.
+//! A rollback waits for no addition, no release and no series.
 
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Lock, Metric, Nonce, ToAdvice};
 use dropscale::scaling::Change;
-use dropscale::scaling::{Deployment, PlanOptions};
+use dropscale::scaling::{Deployment, PlanOptions, RollingTask};
 use dropscale::simulator::{Flaw, LastingFault, World};
 use dropscale::worker::ReleaseError;
+use futures::FutureExt;
 use tokio::time::sleep;
 
 use super::{
@@ -358,4 +359,34 @@ async fn a_rollback_does_not_step_aside_for_another_one() {
         }
     };
     assert_eq!(tokio::join!(bench.roll_back(), colleague).0, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_series_on_another_machine_makes_no_step_before_or_during_a_rollback() {
+    let mut bench = calm(BY_ID).await;
+    bench.deploy(NEW).await.succeeds();
+    bench.configure().min = 1;
+    bench.set_cpu(3, 15.0);
+    sleep(MINUTE * 15).await;
+
+    let runs = Arc::new(AtomicUsize::new(0));
+    let mut batches = Vec::new();
+    for member in bench.look().await.serving() {
+        let runs = Arc::clone(&runs);
+        let run = move |_| {
+            runs.fetch_add(1, Ordering::Relaxed);
+            sleep(MINUTE).map(|()| true).boxed()
+        };
+        batches.push(RollingTask { droplets: vec![member.droplet.id], run: Arc::new(run) });
+    }
+    let mut controller = bench.controller_of(SERVICE);
+    let series = Box::pin(controller.roll_series(&batches, Arc::new(|_| {})));
+    let rollback = async {
+        sleep(MINUTE).await;
+        Box::pin(bench.roll_back()).await
+    };
+
+    let (series, rollback) = tokio::join!(series, rollback);
+    assert_eq!((rollback, runs.load(Ordering::Relaxed)), (Ok(()), 1), "{series:?}");
 }

@@ -3,10 +3,13 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use dropscale::cluster::Droplet;
+use dropscale::app::unfinished;
+use dropscale::cluster::{Advice, Droplet, Lock, Nonce};
 use dropscale::io::ssh::{RemoteCommand, RemoteResult, RemoteShell};
+use dropscale::scaling::Deployment;
+use dropscale::simulator::Flaw;
 use dropscale::tui::job::JobKind;
-use dropscale::worker::{ConfirmedSeries, Handle};
+use dropscale::worker::{ClusterSetup, ConfirmedSeries, Handle};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
@@ -112,6 +115,33 @@ impl Desk {
         })
     }
 
+    fn count_runs(&self) -> usize {
+        self.shell.runs.lock().unwrap().len()
+    }
+
+    async fn start_command(&mut self) {
+        self.keys(":run --rolling update\n").await;
+        self.keys("y").await;
+    }
+
+    async fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) {
+        for _ in 0..600 {
+            if condition(self) {
+                return;
+            }
+            self.let_pass(GLANCE).await;
+        }
+        panic!("the wait has not ended\n{}", self.screen.text());
+    }
+
+    /// Quits, and returns what the program then prints.
+    async fn quit(&self) -> String {
+        let before = Arc::clone(&self.control_loop.state.borrow());
+        self.control_loop.stop(Duration::from_millis(1500)).await;
+        let lines = unfinished(&before, &self.control_loop.state.borrow());
+        Advice::join(lines, "\n").plain()
+    }
+
     fn count_behind_balancer(&self) -> usize {
         self.site.world.with(|world| world.balancers().last().unwrap().members.len())
     }
@@ -171,7 +201,8 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
 
     desk.wait_for("The series has ended after 1 of 3 droplets").await;
     desk.screen.expect(r"web002: exit code 1: disk full \x1b[2J");
-    desk.screen.expect("Not done, and now marked: web001, web002");
+    desk.screen.expect("The command has failed on web002, and is not repeated there");
+    desk.screen.expect("Not done, and now marked: web001.");
     desk.screen.expect("press A");
     desk.screen.expect_absent("dropscale attach");
     assert_eq!(desk.count_behind_balancer(), 4, "the droplet may be broken");
@@ -180,10 +211,10 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     desk.let_pass(MINUTE * 5).await;
     // The first Enter takes the earlier line.
     desk.keys(":\n\n").await;
-    desk.screen.expect("Run in turn on 2 marked droplets?");
+    desk.screen.expect("Run in turn on the marked droplet web001?");
     desk.keys("y").await;
-    desk.wait_for("The series has run a command on web001, web002").await;
-    let runs = ["web003", "web002", "web002", "web001"].map(|name| format!("{name}: update `now`"));
+    desk.wait_for("The series has run a command on web001").await;
+    let runs = ["web003", "web002", "web001"].map(|name| format!("{name}: update `now`"));
     assert_eq!(*desk.shell.runs.lock().unwrap(), runs);
 
     desk.keys("ib").await;
@@ -229,6 +260,95 @@ async fn a_command_for_all_waits_for_a_clone_that_is_being_added() {
     desk.keys(":run --rolling update\n").await;
     desk.screen.expect("web005 is still being added");
     desk.wait_for("Run in turn on all 6?").await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn after_a_quit_the_line_leaves_out_a_droplet_on_which_the_command_was_started() {
+    for (time, sentence) in [
+        (Duration::ZERO, "The command may have run on web004"),
+        (GLANCE * 4, "Done but unchecked: web004"),
+    ] {
+        let mut desk = Desk::open("min = 2").await;
+        desk.keys(":run --rolling --on web004,web-base update\n").await;
+        desk.keys("y").await;
+        while desk.count_runs() == 0 {
+            sleep(Duration::from_secs(1)).await;
+        }
+        sleep(time).await;
+        let said = desk.quit().await;
+        assert!(said.contains(sentence) && said.contains("--on web-base -- update"), "{said}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_next_step_obeys_a_raised_minimum() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.start_command().await;
+    desk.wait_until(|desk| desk.count_runs() == 1).await;
+
+    let ClusterState { spec, mut policy, .. } =
+        desk.control_loop.state.borrow().clusters[0].clone();
+    Arc::make_mut(&mut policy).min = 5;
+    let setup = ClusterSetup { spec, policy, auto: true };
+    desk.control_loop.commands.send(Command::Configure { cluster: 0, setup }).await.unwrap();
+    desk.wait_for("The series has ended after 1 of 5 droplets").await;
+    desk.screen.expect("minimum of 5");
+    assert_eq!((desk.count_runs(), desk.count_behind_balancer()), (1, 5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_that_is_stopped_before_its_addition_buys_no_clone() {
+    let mut desk = Desk::open("min = 5").await;
+    let lock = Lock::new(desk.site.world.clock().now(), Nonce::new(999)).tag("web");
+    desk.site.world.with(|world| {
+        let base = world.droplets().next().unwrap().id;
+        world.create_tag(&lock).and(world.tag_droplet(&lock, base)).unwrap();
+    });
+    desk.start_command().await;
+    desk.let_pass(MINUTE).await;
+    desk.keys("b").await;
+    desk.keys("w").await;
+    desk.screen.expect("You have stopped the series after 0 of 5 droplets");
+    desk.let_pass(MINUTE * 8).await;
+    assert_eq!((desk.site.count(), desk.count_runs()), (5, 0));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_command_waits_for_a_removal_and_skips_its_clone() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys(":down web004\n").await;
+    desk.keys("y").await;
+    desk.wait_until(|desk| desk.count_behind_balancer() == 4).await;
+    desk.keys(":run --rolling --on web004,web001 update\n").await;
+    desk.screen.expect("web004 is skipped: it is being removed");
+    desk.keys("y").await;
+    desk.wait_for("The series has run a command on web001").await;
+    desk.screen.expect("Skipped: web004 is gone");
+    assert_eq!(*desk.shell.runs.lock().unwrap(), ["web001: update"]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_stops_a_series_after_its_present_step() {
+    let mut desk = Desk::open("min = 2").await;
+    let id = desk.site.world.with(|world| world.add_built_image("v2", Flaw::None));
+    let seen = desk.site.controller().read_for_release().await.unwrap();
+    let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
+    let deployment = Deployment::of(image, None, &seen, desk.site.spec()).unwrap();
+
+    desk.keys(":reboot --all\n").await;
+    desk.keys("y").await;
+    desk.wait_for("Rebooting web001").await;
+    let operation = Operation::requested(Change::Deploy(deployment));
+    desk.control_loop.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
+    desk.keys(":output\n").await;
+    desk.wait_for("A release has stopped the series after 1 of 5 droplets").await;
+    desk.screen.expect("To go on after the release");
+    desk.wait_until(|desk| desk.site.count() > 5).await;
+    assert_eq!(desk.rebooted(), ["web001"]);
 }
 
 /// Lets the time pass that a dialog needs before it can be confirmed.

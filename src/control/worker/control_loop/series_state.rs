@@ -45,6 +45,8 @@ pub struct SeriesState {
 pub struct SeriesEnd {
     /// Why it has ended early, unless a person has stopped it.
     pub problem: Option<Advice>,
+    /// Whether a release or a rollback of this process has stopped it.
+    pub(crate) is_for_release: bool,
     pub(crate) errors: ServerErrors,
     /// The driver's messages that still matter.
     pub(crate) remarks: Vec<Advice>,
@@ -75,11 +77,15 @@ impl SeriesState {
     /// Says in one sentence how the series has ended.
     pub(crate) fn describe_end(&self) -> Option<Advice> {
         let end = self.end.as_ref()?;
-        let RollingSeries { work, done, waiting, .. } = &self.series;
+        let RollingSeries { work, done, doubtful, waiting, .. } = &self.series;
         let verb = work.verb();
-        let count = format!("{} of {}", done.len(), plural(done.len() + waiting.len(), "droplet"));
+        let total = done.len() + doubtful.len() + waiting.len();
+        let count = format!("{} of {}", self.series.count_succeeded(), plural(total, "droplet"));
         Some(match &end.problem {
             Some(problem) => advise!("The series has ended after {count}: {}", problem),
+            None if !waiting.is_empty() && end.is_for_release => {
+                advise!("A release has stopped the series after {count}")
+            }
             None if !waiting.is_empty() => advise!("You have stopped the series after {count}"),
             None if done.is_empty() => "The series has skipped every droplet".into(),
             None => {
@@ -131,6 +137,12 @@ impl ClusterState {
 
 fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview, Advice> {
     let observation = &input.evaluation.observation;
+    // The series itself only skips these at their turn, because a removal can be taken back.
+    let (series, leaving) = &series.without_leaving(observation);
+    if series.waiting.is_empty() && !leaving.is_empty() {
+        return Err(Advice::join(leaving.iter().cloned(), ". "));
+    }
+
     let mut offer = None;
     if let Some(shortage) = series.shortage(input) {
         match shortage.plan_addition(input) {
@@ -149,7 +161,8 @@ fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview
     }
 
     let explain = |refusal: SeriesRefusal| refusal.explain(observation);
-    let plan = series.plan(offer.as_ref(), input).map_err(explain)?;
+    let mut plan = series.plan(offer.as_ref(), input).map_err(explain)?;
+    plan.leaving.clone_from(leaving);
     match &plan.overload {
         Some(overload) => Err(overload.to_advice()),
         None => Ok(SeriesPreview { offer, plan }),

@@ -258,7 +258,7 @@ fn spawn_cluster_task(
 ) -> mpsc::UnboundedSender<Command> {
     // The channel has no limit, because a confirmed command must not be lost.
     let (sender, commands) = mpsc::unbounded_channel();
-    let inbox = Inbox::new(commands, Arc::clone(&cluster.policy), focus == Some(index));
+    let inbox = Inbox::new(commands, cluster, focus == Some(index));
     tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
     sender
 }

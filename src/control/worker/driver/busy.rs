@@ -43,7 +43,7 @@ impl Driver<'_> {
         let deadline = started_at + self.wait_left();
         loop {
             self.wait_for_autoscaling(deadline, Until::Finished).await?;
-            match unless_stopped(&self.stop, self.controller.evaluate()).await? {
+            match unless_stopped(&self.wait_token(), self.controller.evaluate()).await? {
                 Ok(evaluation) => {
                     let situation = evaluation.situation(&self.controller.spec);
                     if !situation.is_locked_by_autoscaling() {

@@ -70,7 +70,7 @@ impl Driver<'_> {
         observation.require_known_tags().map_err(Refusal::from)?;
         let base = observation.require_base(&self.controller.spec).map_err(Refusal::from)?;
         let runner = self.controller.runner();
-        Ok(RenewedTag::new(TagKind::Reservation, &runner, base.droplet.id, self.stop.clone()))
+        Ok(RenewedTag::new(TagKind::Reservation, &runner, base.droplet.id, self.stop.now.clone()))
     }
 }
 

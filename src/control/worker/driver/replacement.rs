@@ -209,7 +209,7 @@ impl Driver<'_> {
 
         let has_failed = |state: &OperationState| require_done(state).is_err();
         let was_cut_short =
-            self.stop.is_cancelled() && replacement.operations.last().is_some_and(has_failed);
+            self.stop.now.is_cancelled() && replacement.operations.last().is_some_and(has_failed);
         let shows_work = self
             .observation
             .as_ref()

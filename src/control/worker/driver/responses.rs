@@ -49,6 +49,7 @@ impl Driver<'_> {
         addition: &OperationState,
     ) -> Option<Message> {
         let mut watch = ResponseWatch::new(Occasion::Addition);
+        let stop = self.wait_token();
         let read = async {
             let observation = self.controller.observer.read().await.ok()?;
             if !watch.start(addition, &observation, self.controller.cloud.clock().now()) {
@@ -57,7 +58,6 @@ impl Driver<'_> {
             watch.read(&self.controller.observer, &observation, &self.controller.spec.timing).await;
             watch.describe_rise_with_addition(&observation)
         };
-        let stop = self.stop.clone();
         let rise =
             unless_stopped(&stop, timeout(LONGEST_READ_AFTER_ADDITION, Box::pin(read))).await;
         self.server_errors = Some(watch.server_errors());
@@ -118,13 +118,17 @@ impl Driver<'_> {
         observation: &Observation,
     ) -> Result<Reading, DriverError> {
         let timing = &self.controller.spec.timing;
-        unless_stopped(&self.stop, watch.read(&self.controller.observer, observation, timing)).await
+        unless_stopped(
+            &self.wait_token(),
+            watch.read(&self.controller.observer, observation, timing),
+        )
+        .await
     }
 
     /// Reads the cluster once, also after a stop, so that the result can say where each droplet is.
     async fn read_for_result(&mut self) -> Option<Arc<Observation>> {
         let request = Box::pin(self.controller.observer.read_with_health_if_possible());
-        let current = Arc::new(unless_overdue(&self.stop, request).await?.ok()?);
+        let current = Arc::new(unless_overdue(&self.stop.now, request).await?.ok()?);
         self.observation = Some(Arc::clone(&current));
         Some(current)
     }
@@ -134,8 +138,9 @@ impl Driver<'_> {
         watch: &mut ResponseWatch,
     ) -> Result<(), DriverError> {
         let current = loop {
+            let stop = self.wait_token();
             let request = Box::pin(self.controller.observer.read_with_health_if_possible());
-            let read = unless_stopped(&self.stop, request).await?;
+            let read = unless_stopped(&stop, request).await?;
             if let Some(current) = self.accept(read).await? {
                 break current;
             }

@@ -45,7 +45,10 @@ impl Driver<'_> {
                 break state;
             }
         };
+        // The clones are billed by now, and may have nobody else to put them into service.
+        self.is_ending_step = true;
         let end = self.finish_addition(&mut state).await;
+        self.is_ending_step = false;
         operations.push(state.clone());
         end?;
         require_done(&state)?;
@@ -76,8 +79,9 @@ impl Driver<'_> {
     ) -> Result<Vec<Droplet>, DriverError> {
         let started_at = Instant::now();
         loop {
+            let stop = self.wait_token();
             let request = Box::pin(self.controller.observer.read_with_health());
-            let read = unless_stopped(&self.stop, request).await?;
+            let read = unless_stopped(&stop, request).await?;
             let Some(observation) = self.accept(read).await? else { continue };
 
             let members: Vec<&Member> =

@@ -33,8 +33,6 @@ impl Driver<'_> {
         droplets: &[DropletId],
         purpose: Purpose,
     ) -> Result<Arc<Observation>, DriverError> {
-        let spec = Arc::clone(&self.controller.spec);
-        let patience = PATIENCE + self.controller.policy.scaling_interval;
         let mut grown_at = Instant::now();
         let mut most_serving = 0;
         let mut last_overload = None;
@@ -47,6 +45,7 @@ impl Driver<'_> {
                 grown_at = Instant::now();
             }
 
+            let spec = Arc::clone(&self.controller.spec);
             let situation = evaluation.situation(&spec);
             let verdict = turn(step, &evaluation.decision, situation, &self.controller.policy);
             let text = match verdict {
@@ -76,7 +75,7 @@ impl Driver<'_> {
             };
 
             // The wait goes on for as long as the cluster keeps growing.
-            if grown_at.elapsed() >= patience {
+            if grown_at.elapsed() >= PATIENCE + self.controller.policy.scaling_interval {
                 let Some(load) = last_overload else { return Ok(evaluation.observation) };
                 let overload = Overload::new(load, Obstacle::Overdue, droplets, situation);
                 return Err(overloaded(overload));
@@ -95,16 +94,16 @@ impl Driver<'_> {
     }
 
     pub(super) async fn evaluate_when_idle(&mut self) -> Result<Evaluation, DriverError> {
-        // Estimates need the CPU history, which records how many droplets have shared the load.
-        if self.controller.spec.has_load_balancer() {
-            self.controller.observer.add_essential(Metric::Cpu);
-        }
         let mut failing_since = None;
         loop {
             let (end, _operations) = self.pursue(&Goal::IdleOrArrival).await;
             end?;
 
-            match unless_stopped(&self.stop, self.controller.evaluate()).await? {
+            // Estimates need the CPU history, which records how many droplets have shared the load.
+            if self.controller.spec.has_load_balancer() {
+                self.controller.observer.add_essential(Metric::Cpu);
+            }
+            match unless_stopped(&self.wait_token(), self.controller.evaluate()).await? {
                 Ok(evaluation) if evaluation.observation.lock().is_none() => {
                     let observation = &evaluation.observation;
                     // No other machine has finished these additions.

@@ -39,7 +39,8 @@ impl Driver<'_> {
 
         let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
         let kind = TagKind::WaitingPerson(change.urgency());
-        let waiting_tag = RenewedTag::new(kind, &self.controller.runner(), base, self.stop.clone());
+        let waiting_tag =
+            RenewedTag::new(kind, &self.controller.runner(), base, self.stop.now.clone());
         // End the tag with the lock, because it would also keep new clones from joining.
         self.unlocked = waiting_tag.ended.clone();
         waiting_tag.during(self.take_next_turn(goal, wait)).await
@@ -116,7 +117,8 @@ impl Driver<'_> {
 
             // The minimum only counts a clone that has a good result.
             let read =
-                unless_stopped(&self.stop, self.controller.observer.read_with_health()).await?;
+                unless_stopped(&self.wait_token(), self.controller.observer.read_with_health())
+                    .await?;
             self.is_current = self.accept(read).await?.is_some();
         }
     }

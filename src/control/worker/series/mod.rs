@@ -3,6 +3,7 @@
 //!
 //! - `plan` says what a series would do, and whether the cluster can spare its droplets. It has no I/O.
 //! - `run` is the loop, and `result` describes how far it has come.
+//! - `started` keeps a command from running twice on a droplet.
 //! - `temporary_clone` keeps the minimum meanwhile.
 //! - `remote` runs a command on droplets, and `output` shows what it has written.
 
@@ -11,6 +12,7 @@ mod plan;
 mod remote;
 mod result;
 mod run;
+mod started;
 mod temporary_clone;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -21,6 +23,7 @@ pub(crate) use plan::{Offer, PlanInput, SeriesPlan, SeriesRefusal, series_durati
 use remote::SharedResults;
 pub(crate) use remote::{DropletResult, find_unreachable, run_on_all};
 pub use run::SeriesNews;
+use started::DoubtfulDroplet;
 pub use temporary_clone::TemporaryClone;
 
 use crate::control::scaling::OperationState;
@@ -103,9 +106,12 @@ enum Damage {
 pub struct RollingSeries {
     pub work: RollingWork,
     pub extra_clones: Option<ExtraClones>,
-    /// The droplets that are left. Those of a step that fails stay at the front.
+    /// The droplets that are left. Those of a step that fails stay at the front, unless a command was
+    /// started on them.
     pub waiting: VecDeque<SeriesDroplet>,
     pub done: Vec<SeriesDroplet>,
+    /// The droplets on which a command was started, in a step that has not succeeded for them.
+    pub(crate) doubtful: Vec<DoubtfulDroplet>,
     pub(crate) skipped: Vec<SkippedDroplet>,
     /// The reboots so far.
     pub(crate) operations: Vec<OperationState>,
@@ -125,6 +131,7 @@ impl RollingSeries {
             extra_clones: None,
             waiting: VecDeque::new(),
             done: Vec::new(),
+            doubtful: Vec::new(),
             skipped: Vec::new(),
             operations: Vec::new(),
             failed: None,
@@ -214,11 +221,12 @@ pub(crate) fn in_rolling_order<'a>(
 }
 
 const GONE: &str = "is gone";
+const BEING_REMOVED: &str = "is being removed";
 
 fn reason_not_to_reboot(member: Option<&Member>) -> Option<&'static str> {
     match member {
         None => Some(GONE),
-        Some(member) if member.is_draining() => Some("is being removed"),
+        Some(member) if member.is_draining() => Some(BEING_REMOVED),
         Some(member) if member.is_pending() => Some("was not in service yet"),
         // After an interrupted reboot, recovery powers it on first.
         Some(member) if member.is_off() && !member.is_rolling() => Some("is off"),

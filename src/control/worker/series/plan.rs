@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 
-use super::{ExtraClones, RollingSeries, RollingWork};
+use super::{BEING_REMOVED, ExtraClones, RollingSeries, RollingWork, SkippedDroplet};
 use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, PlanOptions, RollingTask, after_addition};
 use crate::control::worker::Evaluation;
@@ -41,6 +41,8 @@ pub(crate) struct SeriesPlan {
     pub overload: Option<Overload>,
     /// A warning that a step would strain the other droplets.
     pub load_warning: Option<Advice>,
+    /// A warning for each droplet that the running work removes, so that the series will skip it.
+    pub leaving: Vec<Advice>,
     /// How long the series usually takes, apart from a command itself.
     pub duration: Duration,
 }
@@ -133,6 +135,7 @@ impl RollingSeries {
             reboots: None,
             overload: None,
             load_warning: None,
+            leaving: Vec::new(),
             duration: series_duration(batches.len(), current, input.spec),
         };
         match self.work {
@@ -158,6 +161,20 @@ impl RollingSeries {
             }
         }
         Ok(plan)
+    }
+
+    /// Returns the series without the droplets that an expected cluster lacks, and a warning for each.
+    pub(crate) fn without_leaving(&self, expected: &Observation) -> (Self, Vec<Advice>) {
+        let mut series = self.clone();
+        let mut warnings = Vec::new();
+        for droplet in std::mem::take(&mut series.waiting) {
+            if expected.member(droplet.id).is_some() {
+                series.waiting.push_back(droplet);
+            } else {
+                warnings.push(SkippedDroplet { droplet, reason: BEING_REMOVED }.describe().into());
+            }
+        }
+        (series, warnings)
     }
 
     /// Returns true for a command on one droplet. Like a single reboot, that is the user's decision,

@@ -1,10 +1,13 @@
 //! Describes how far a series has come, and why it has ended early.
 
+use std::slice;
+
 use super::{Damage, DropletResult, RollingSeries, RollingWork, SeriesDroplet, TemporaryClone};
 use crate::control::scaling::{OperationEnd, ServerErrors};
 use crate::control::worker::DriverError;
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{Advice, Message, Observation, ToAdvice};
+use crate::io::ssh::RemoteCommand;
+use crate::model::cluster::{Advice, Message, Observation, ToAdvice, advise};
 use crate::util::advice::{self, CommandFlags, ShellCommand};
 use crate::util::text::capitalize;
 
@@ -57,9 +60,10 @@ impl RollingSeries {
         let mut messages = Vec::new();
         if !self.done.is_empty() {
             messages.push(format!("{label}: {}", self.done_names().join(", ")).into());
-        } else if self.operations.is_empty() {
+        } else if self.operations.is_empty() && self.count_succeeded() == 0 {
             messages.push(format!("{label}: none").into());
         }
+        messages.extend(self.describe_doubts());
         messages.extend(self.describe_skipped().map(Message::new));
         messages.extend(errors.remark().map(|remark| Message::new(capitalize(remark))));
         messages.extend(self.temporary_clone.as_ref().map(TemporaryClone::describe));
@@ -97,17 +101,52 @@ impl RollingSeries {
                 advice::command(["reboot".to_owned()].into_iter().chain(rest).chain(flag))
             }
             RollingWork::Command { command, batch_size } => {
-                let on = shell_words::quote(&rest.join(",")).into_owned();
-                let seconds = command.limit.as_secs();
-                ShellCommand::Dropscale {
-                    arguments: format!(
-                        "run --rolling --batch {batch_size} --timeout {seconds}s --on {on}"
-                    ),
-                    flags: CommandFlags::default(),
-                    remote: Some(shell_words::quote(&command.line).into_owned()),
-                }
+                rolling_command(command, batch_size.get(), &rest)
             }
         }
+    }
+
+    /// Says how to go on with the droplets that are left, if there are any.
+    pub(crate) fn advise_on_rest(&self, observation: &Observation) -> Option<Advice> {
+        if self.waiting.is_empty() {
+            return None;
+        }
+        let condition = self.condition_to_go_on();
+        let line = self.command_for_rest(observation);
+        Some(advise!(
+            "{condition}, {}",
+            self.advise_line(line, &self.arguments_for_rest(observation))
+        ))
+    }
+
+    /// Returns the temporary clone if it stays without the command that others have got, and the line
+    /// that runs the command on it. That line has its name, because a later clone of that name comes from
+    /// a snapshot too, and lacks the command as well.
+    pub(crate) fn find_missed_clone(&self) -> Option<(&TemporaryClone, ShellCommand)> {
+        let clone = self.temporary_clone.as_ref().filter(|clone| !clone.is_removed())?;
+        let command = self.work.command()?;
+        if self.count_succeeded() == 0 {
+            return None;
+        }
+        Some((clone, rolling_command(command, 1, slice::from_ref(&clone.name))))
+    }
+
+    pub(crate) fn describe_missed_clone(&self) -> Option<Advice> {
+        let (TemporaryClone { name, .. }, line) = self.find_missed_clone()?;
+        let how = self.advise_line(line, slice::from_ref(name));
+        Some(advise!("The command has not run on {name}. To catch up, {}", how))
+    }
+
+    /// A line is only advised if a person can copy it. Printing would change its control characters, and
+    /// the input of a command is no part of it.
+    fn advise_line(&self, line: ShellCommand, droplets: &[String]) -> Advice {
+        let is_incomplete =
+            |it: &RemoteCommand| !it.input.is_empty() || it.line.contains(char::is_control);
+        if self.work.command().is_some_and(is_incomplete) {
+            let on = shell_words::quote(&droplets.join(",")).into_owned();
+            return advise!("repeat your line with --on {on} as its only choice of droplets");
+        }
+        advise!("run {}", line)
     }
 
     /// Returns what the command did on each droplet on which it was started, in the cluster's order.
@@ -115,6 +154,30 @@ impl RollingSeries {
         let with_result = |droplet: &SeriesDroplet| {
             Some(DropletResult { droplet: droplet.clone(), result: self.results.get(droplet.id)? })
         };
-        self.done.iter().chain(&self.waiting).rev().filter_map(with_result).collect()
+        let doubtful = self.doubtful.iter().map(|it| &it.droplet);
+        self.done
+            .iter()
+            .chain(doubtful)
+            .chain(&self.waiting)
+            .rev()
+            .filter_map(with_result)
+            .collect()
+    }
+}
+
+fn rolling_command(
+    command: &RemoteCommand,
+    batch_size: usize,
+    droplets: &[String],
+) -> ShellCommand {
+    let on = shell_words::quote(&droplets.join(",")).into_owned();
+    let seconds = command.limit.as_secs();
+    let stdin = if command.input.is_empty() { "" } else { " --stdin" };
+    ShellCommand::Dropscale {
+        arguments: format!(
+            "run --rolling --batch {batch_size} --timeout {seconds}s{stdin} --on {on}"
+        ),
+        flags: CommandFlags::default(),
+        remote: Some(shell_words::quote(&command.line).into_owned()),
     }
 }

@@ -1,7 +1,6 @@
 //! The loop of a series. Each step is a separate operation, which checks the minimum and needs proof
 //! that its droplets work again.
 
-use std::mem;
 use std::sync::Arc;
 
 use super::{
@@ -15,7 +14,8 @@ use crate::control::worker::driver::steps::require_done;
 use crate::control::worker::driver::{Driver, DriverError};
 use crate::io::cloud::RebootMethod;
 use crate::io::ssh::RemoteCommand;
-use crate::model::cluster::{DropletId, Observation};
+use crate::model::cluster::{DropletId, Observation, ReleaseKind, Urgency};
+use crate::model::policy::{NotReleased, Refusal};
 
 /// What a series reports, besides the progress of its operations.
 #[derive(Clone, Copy)]
@@ -124,9 +124,12 @@ impl Driver<'_> {
                 StepEnd::Failed => break,
             };
             self.last_step_at = step.ended_at;
-            self.watch_responses(&mut watch, &step).await?;
+            self.is_ending_step = true;
+            let responses = self.watch_responses(&mut watch, &step).await;
+            self.is_ending_step = false;
+            responses?;
             if !series.waiting.is_empty() {
-                self.yield_unless_halted().await?;
+                self.yield_to_autoscaling().await?;
             }
         }
         Ok(())
@@ -141,7 +144,7 @@ impl Driver<'_> {
         let operation = Operation::requested(Change::RebootInSeries(droplet.id, method));
         let mut attempts = 0;
         let state = loop {
-            let observation = self.wait_unless_halted(&[droplet.id]).await?;
+            let observation = self.wait_before_step(&[droplet.id]).await?;
             if let Some(reason) = reason_not_to_reboot(observation.member(droplet.id)) {
                 series.waiting.pop_front();
                 series.skip(droplet, reason);
@@ -174,55 +177,49 @@ impl Driver<'_> {
         needs_turn: bool,
     ) -> Result<StepEnd, DriverError> {
         let batch: Vec<DropletId> = series.next_batch().map(|droplet| droplet.id).collect();
-        if needs_turn {
-            self.wait_unless_halted(&batch).await?;
-        } else if self.halt.is_cancelled() {
-            return Err(DriverError::Stopped);
+        if needs_turn && is_rolling_back(&*self.wait_before_step(&batch).await?) {
+            return Err(Refusal::NotReleased(NotReleased::Running).into());
         }
 
-        let count = batch.len();
-        let task = series.results.task(batch, command, Arc::clone(&self.controller.shell));
+        let task = series.results.task(batch.clone(), command, Arc::clone(&self.controller.shell));
         let (end, mut operations) = self.pursue(&Goal::Roll(task)).await;
-        end?;
         // Without a step, scaling has removed the whole batch.
         let step = operations.pop().filter(|last| !last.was_refused_at_start());
+        series.sort_out_started(step.as_ref());
+        end?;
         if let Some(step) = &step {
             require_done(step)?;
         }
 
-        for droplet in series.waiting.drain(..count).collect::<Vec<_>>() {
-            if series.results.get(droplet.id).is_some() {
-                series.done.push(droplet);
-            } else {
-                series.skip(droplet, GONE);
-            }
+        while let Some(droplet) = series.waiting.pop_front_if(|it| batch.contains(&it.id)) {
+            series.skip(droplet, GONE);
         }
         Ok(step.map_or(StepEnd::Skipped, |step| StepEnd::Done(Box::new(step))))
     }
 
-    /// Waits for the turn of these droplets. Unlike a step, that also ends with a halt.
-    async fn wait_unless_halted(
+    /// Waits for the turn of these droplets. A rollback that waits for the lock goes first.
+    async fn wait_before_step(
         &mut self,
         droplets: &[DropletId],
     ) -> Result<Arc<Observation>, DriverError> {
-        let stop = mem::replace(&mut self.stop, self.halt.clone());
-        let turn = self.wait_for_turn(droplets, Purpose::Work).await;
-        self.stop = stop;
-        turn
-    }
-
-    async fn yield_unless_halted(&mut self) -> Result<(), DriverError> {
-        let stop = mem::replace(&mut self.stop, self.halt.clone());
-        let end = self.yield_to_autoscaling().await;
-        self.stop = stop;
-        end
+        loop {
+            let observation = self.wait_for_turn(droplets, Purpose::Work).await?;
+            let person = observation.waiting_person(&self.controller.spec);
+            if person.is_none_or(|person| person.urgency < Urgency::Rollback) {
+                return Ok(observation);
+            }
+            self.report_once("rollback", "Waiting for a rollback to go first");
+            self.sleep(observation.refresh_interval(self.controller.spec.timing.poll)).await?;
+        }
     }
 
     /// Makes one attempt to put back the droplets that a command has left outside the load balancer
     /// without a reason, and says its result.
     pub(crate) async fn put_back_after_command(&mut self) -> Result<(), DriverError> {
         let goal = Goal::Request(Operation::requested(Change::Recover));
+        self.is_ending_step = true;
         let (end, mut operations) = self.pursue(&goal).await;
+        self.is_ending_step = false;
         if end != Err(DriverError::Interrupted) {
             end?;
         }
@@ -233,4 +230,11 @@ impl Driver<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns true during a rollback, each of whose steps would have to wait for a step of the series.
+fn is_rolling_back(observation: &Observation) -> bool {
+    observation.releasing.is_some()
+        && !observation.is_trying_version()
+        && observation.release_record().is_some_and(|record| record.kind != ReleaseKind::Repair)
 }

@@ -141,6 +141,7 @@ fn describe_series(
     } else {
         cautions.extend(series.skipped.iter().map(|skipped| Advice::from(skipped.describe())));
     }
+    cautions.extend(plan.leaving);
     cautions.extend(plan.load_warning);
 
     let object = name_droplets(&request.droplets, &droplets);

@@ -58,7 +58,12 @@ fn describe_end(state: &SeriesState, end: &SeriesEnd, context: &Context) -> Stri
     if !series.waiting.is_empty() {
         let left: Vec<&str> = series.waiting.iter().map(|it| it.name.as_str()).collect();
         let left = short_list(&left, |name| escape(name));
-        let (condition, way_on) = (series.condition_to_go_on(), way_on(state, context));
+        let condition = if end.is_for_release && end.problem.is_none() {
+            "To go on after the release"
+        } else {
+            series.condition_to_go_on()
+        };
+        let way_on = way_on(state, context);
         if context.are_marked(&series.waiting) {
             lines.push(format!("Not done, and now marked: {left}."));
             lines.push(format!("{condition}, {way_on}."));

@@ -27,7 +27,7 @@ use crate::control::worker::series::{
 };
 use crate::control::worker::{Controller, cancelled_by};
 use crate::io::ssh::{RemoteCommand, Ssh, join_for_any_shell};
-use crate::model::cluster::{Droplet, Observation, ToAdvice};
+use crate::model::cluster::{Advice, Droplet, Observation, ToAdvice};
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
 use rolling::RollingCommand;
@@ -238,30 +238,54 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
-    if let Some(errors) = series.map(|series| &series.server_errors) {
-        document["server_errors"] = errors.word().into();
-        if let Some(remark) = errors.remark() {
-            let _ = writeln!(text, "{}", escape(remark));
+    if let Some((command, session)) = series.zip(session) {
+        for line in describe_series(command, failure, session, &mut document) {
+            let _ = writeln!(text, "{line}");
         }
-    }
-    if let Some(clone) = series.and_then(|command| command.series.temporary_clone.as_ref())
-        && let Some(session) = session
-    {
-        document["temporary_clone"] = temporary_clone_document(clone);
-        let fate = session.command_flags.complete(clone.describe().to_advice());
-        let _ = writeln!(text, "{}", escape(&fate));
-    }
-    if let Some(why) = failure.and_then(|failure| failure.message)
-        && let Some(session) = session
-    {
-        let why =
-            session.command_flags.complete(why.to_advice().map_words(|words| escape(words).into()));
-        let _ = writeln!(text, "stopped: {why}");
-        document["error"] = why.into();
     }
 
     console.show(|| document, || text)?;
     Ok(exit)
+}
+
+/// Returns the lines that follow the results of a rolling command, and adds the same to its JSON.
+fn describe_series(
+    command: &RollingCommand<'_>,
+    failure: Option<Failure>,
+    session: &Session,
+    document: &mut Value,
+) -> Vec<String> {
+    let series = &command.series;
+    let flags = &session.command_flags;
+    let complete = |text: Advice| flags.complete(text.map_words(|words| escape(words).into()));
+
+    let mut lines: Vec<String> =
+        series.describe_doubts().iter().map(|doubt| complete(doubt.to_advice())).collect();
+    let unchecked = series.unchecked_names();
+    if !unchecked.is_empty() {
+        document["unchecked"] = unchecked.iter().map(|name| json!(escape(name))).collect();
+    }
+
+    document["server_errors"] = command.server_errors.word().into();
+    lines.extend(command.server_errors.remark().map(|remark| escape(remark).into_owned()));
+
+    if let Some(clone) = &series.temporary_clone {
+        document["temporary_clone"] = temporary_clone_document(clone);
+        lines.push(complete(clone.describe().to_advice()));
+    }
+    if let Some((_, line)) = series.find_missed_clone() {
+        document["temporary_clone"]["missed_command"] =
+            line.with_flags(&flags.flags).plain().into();
+        lines.extend(series.describe_missed_clone().map(complete));
+    }
+
+    if let Some(failure) = failure {
+        let why = failure.message.map(|why| why.to_advice());
+        let why = complete(Advice::join(why.into_iter().chain(command.advise_on_rest()), ". "));
+        lines.push(format!("stopped: {why}"));
+        document["error"] = why.into();
+    }
+    lines
 }
 
 /// Returns the results of a rolling command, and why it has stopped early.

@@ -13,12 +13,9 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::abandoned;
 use crate::control::scaling::ServerErrors;
 use crate::control::worker::series::{Offer, RollingSeries, SeriesRefusal};
-use crate::control::worker::{Controller, Driver, DriverError, Evaluation};
+use crate::control::worker::{Controller, Driver, Evaluation};
 use crate::model::cluster::{Advice, advise, format_duration};
 use crate::util::amount::plural;
-
-const HOW_TO_GO_ON: &str =
-    "If the errors have another cause, run the command again, and choose the rest with --on";
 
 pub struct RollingCommand<'a> {
     pub series: RollingSeries,
@@ -81,6 +78,11 @@ impl<'a> RollingCommand<'a> {
         Ok(())
     }
 
+    /// Says how to go on with the droplets that are left, if there are any.
+    pub fn advise_on_rest(&self) -> Option<Advice> {
+        self.series.advise_on_rest(&self.evaluation.observation)
+    }
+
     fn warn(&self, text: Advice) {
         self.console.warn(&safe(&self.session.command_flags.complete(text), self.console.style));
     }
@@ -98,9 +100,6 @@ impl<'a> RollingCommand<'a> {
         let series = &mut self.series;
         let work = async |driver: &mut Driver<'_>| match steps.run(series, driver).await {
             Ok(()) => Ok(None),
-            Err(DriverError::ErrorsRose(message)) if !series.waiting.is_empty() => {
-                Err(DriverError::ErrorsRose(message.and(HOW_TO_GO_ON)))
-            }
             Err(error) => {
                 let problem = series.describe_failed_command(&error, driver.last_end.as_ref());
                 problem.map(Some).ok_or(error)

@@ -11,6 +11,7 @@ mod schedule;
 mod series;
 mod snapshot;
 mod waiting;
+mod workflow;
 
 use std::mem;
 use std::panic::resume_unwind;
@@ -24,7 +25,7 @@ use operations::{OperationControls, mark_crashed};
 use queue::{Lane, Queue};
 use replacement::RunningReplacement;
 use series::RunningSeries;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -57,6 +58,8 @@ pub(super) struct Inbox {
     commands: mpsc::UnboundedReceiver<Command>,
     /// The configured policy. The published one only has the limits that apply now.
     pub policy: Arc<Policy>,
+    /// The configuration for workflows, which get a reload without waiting for the task's restart.
+    newest_setup: watch::Sender<ClusterSetup>,
     /// Whether this cluster is the one on the screen.
     is_focused: bool,
     /// The droplet whose details are shown.
@@ -78,12 +81,13 @@ pub(super) struct Inbox {
 impl Inbox {
     pub fn new(
         commands: mpsc::UnboundedReceiver<Command>,
-        policy: Arc<Policy>,
+        setup: &ClusterSetup,
         is_focused: bool,
     ) -> Self {
         Self {
             commands,
-            policy,
+            policy: Arc::clone(&setup.policy),
+            newest_setup: watch::Sender::new(setup.clone()),
             is_focused,
             inspected: None,
             queue: Queue::default(),
@@ -231,8 +235,9 @@ impl<'a> ClusterTask<'a> {
             let is_operating = self.operation.is_some();
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
-            let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
-            let series_news = self.inbox.series.as_mut().map(|it| it.news.recv());
+            let replacement_event =
+                self.inbox.replacement.as_mut().map(|it| it.workflow.events.recv());
+            let series_event = self.inbox.series.as_mut().map(|it| it.workflow.events.recv());
             let unlocked = &self.controls.steering.unlocked;
             let detail_due = self.details.due();
             tokio::select! {
@@ -242,7 +247,10 @@ impl<'a> ClusterTask<'a> {
                     let Some(command) = command else {
                         self.give_up_queue(Cancellation::Exit);
                         let announcement = self.announce(Autoscaling::Off);
-                        tokio::join!(announcement, self.finish_brief_work());
+                        tokio::join!(announcement, async {
+                            self.finish_brief_work().await;
+                            self.follow_series_to_end().await;
+                        });
                         return None;
                     };
                     self.handle_command(command);
@@ -250,10 +258,10 @@ impl<'a> ClusterTask<'a> {
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
                 () = unlocked.cancelled(), if is_operating => self.continue_beside(),
-                Some(news) = OptionFuture::from(replacement_news) => {
-                    self.handle_replacement_news(news);
+                Some(event) = OptionFuture::from(replacement_event) => {
+                    self.handle_replacement_event(event);
                 }
-                Some(news) = OptionFuture::from(series_news) => self.handle_series_news(news),
+                Some(event) = OptionFuture::from(series_event) => self.handle_series_event(event),
                 Some(result) = self.beside.join_next() => self.handle_end_beside(result),
                 Some(job) = self.jobs.join_next() => match job {
                     Ok(job) => self.handle_job(job),
@@ -302,6 +310,7 @@ impl<'a> ClusterTask<'a> {
                 self.show_detail(detail);
             }
             Command::Configure { setup, .. } => {
+                self.inbox.newest_setup.send_replace(setup.clone());
                 self.new_setup = Some(setup);
                 self.log(EventKind::Configured);
             }

@@ -68,10 +68,17 @@ impl ClusterTask<'_> {
         }
 
         let change = WaitingChange::from(operation.clone());
-        if change.awaited_snapshot().is_some() {
-            self.request_snapshot(change);
-        } else if !change.may_wait() && self.operation.is_some() {
+        let awaits_snapshot = change.awaited_snapshot().is_some();
+        if !awaits_snapshot && !change.may_wait() && self.operation.is_some() {
             self.log_refusal(&operation, Refusal::Busy);
+            return;
+        }
+
+        if kind.whole() == Kind::Deploy {
+            self.halt_series_for_release();
+        }
+        if awaits_snapshot {
+            self.request_snapshot(change);
         } else {
             self.inbox.has_requested_release |= kind == Kind::Deploy;
             self.request_change(change);
@@ -294,6 +301,8 @@ impl ClusterTask<'_> {
         let kind = operation.kind();
         if kind == Kind::Deploy {
             self.changes.is_release_own = true;
+            // A series can have started while the release was waiting.
+            self.halt_series_for_release();
         }
         let nonce = (self.runner.nonces)();
         // A release only logs the results of its steps.

@@ -1,18 +1,15 @@
-//! Replaces a clone for the interface. A driver does that beside this task, like a command on
-//! another machine, so that autoscaling can still add droplets between its steps.
+//! Replaces a clone for the interface, as a `workflow`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ClusterTask;
 use super::operations::mark_crashed;
-use crate::control::scaling::{OperationState, Plan, Reporter};
+use super::workflow::{Workflow, WorkflowContext, WorkflowEvent};
+use crate::control::scaling::{OperationState, Plan};
 use crate::control::worker::command::{ConfirmedReplacement, WaitingChange};
 use crate::control::worker::control_loop::event::{EventKind, NewEvent};
-use crate::control::worker::driver::Driver;
 use crate::control::worker::driver::replacement::Replacement;
 use crate::model::cluster::{Advice, Droplet, DropletId, Nonce, ToAdvice, advise};
 use crate::model::findings::Level;
@@ -22,8 +19,7 @@ pub struct RunningReplacement {
     pub(super) droplet: Droplet,
     /// The reason that the events give for the replacement's operations.
     reason: String,
-    /// The driver's progress and messages. The channel closes when the driver has ended.
-    pub(super) news: mpsc::UnboundedReceiver<News>,
+    pub(super) workflow: Workflow<Removal>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
     /// The clone that its scale-down removes, which is the new one if errors have risen with it.
@@ -37,12 +33,8 @@ impl RunningReplacement {
     }
 }
 
-pub(super) enum News {
-    Progress(OperationState),
-    Message(Level, Advice),
-    /// The next step removes this clone.
-    Removal(DropletId),
-}
+/// The next step removes this clone.
+pub(super) struct Removal(DropletId);
 
 impl ClusterTask<'_> {
     pub(super) fn request_replacement(&mut self, confirmed: ConfirmedReplacement) {
@@ -65,14 +57,13 @@ impl ClusterTask<'_> {
             }
         };
 
-        let (sender, news) = mpsc::unbounded_channel();
         let mut replacement = Replacement::new(droplet.clone(), confirmed.may_remove_first);
         replacement.may_end_protection = confirmed.may_end_protection;
         replacement.only_deletes = confirmed.only_deletes;
         let reason = confirmed.verb().ongoing(&droplet.name);
-        tokio::spawn(self.run_replacement(replacement, sender));
+        let workflow = self.spawn_workflow(|context| replace(replacement, context));
         self.inbox.replacement =
-            Some(RunningReplacement { droplet, reason, news, announced: None, leaving: id });
+            Some(RunningReplacement { droplet, reason, workflow, announced: None, leaving: id });
         self.publish_queue();
     }
 
@@ -87,57 +78,13 @@ impl ClusterTask<'_> {
         droplet.cloned().ok_or_else(|| advise!("droplet {id} is not in the cluster"))
     }
 
-    /// Returns a future that runs a replacement. The future keeps the state's publisher alive, so
-    /// that stopping the control loop waits for the replacement.
-    fn run_replacement(
-        &self,
-        mut replacement: Replacement,
-        sender: mpsc::UnboundedSender<News>,
-    ) -> impl Future<Output = ()> + Send + use<> {
-        let shared = Arc::clone(&self.shared);
-        let mut controller = shared
-            .controller(&self.state.spec, &self.inbox.policy, Duration::ZERO)
-            .with_writes_of(Arc::clone(self.runner.observer.cloud()));
-
-        async move {
-            // Sending fails if the control loop has ended.
-            let tell = |level, text: Advice| drop(sender.send(News::Message(level, text)));
-            let say = |text: &Advice| tell(Level::Info, text.clone());
-            let progress = sender.clone();
-            let report: Reporter =
-                Arc::new(move |state| drop(progress.send(News::Progress(state.clone()))));
-
-            let begin = |step: &Plan| {
-                if let Some(clone) = step.existing().first() {
-                    drop(sender.send(News::Removal(clone.droplet)));
-                }
-            };
-
-            let mut driver = Driver::new(&mut controller, &say, report, shared.stopped.clone());
-            driver.announces_operations = false;
-            let end = driver.replace_clone(&mut replacement, &begin).await;
-
-            let observation = driver.observation.as_deref();
-            let result = replacement.describe(observation).to_advice();
-            match end {
-                // The event of its only operation says the same.
-                Ok(()) if replacement.only_deletes && replacement.is_removed() => {}
-                Ok(()) => tell(Level::Info, result),
-                Err(error) => {
-                    let why = error.describe().into_sentence(observation);
-                    tell(Level::Warning, advise!("{}. {}", why, result));
-                }
-            }
-        }
-    }
-
     /// Shows the progress or a message of the replacement. `None` means that it has ended.
-    pub(super) fn handle_replacement_news(&mut self, news: Option<News>) {
+    pub(super) fn handle_replacement_event(&mut self, event: Option<WorkflowEvent<Removal>>) {
         let Some(running) = &mut self.inbox.replacement else { return };
         let droplet = Some(running.droplet.id);
 
-        match news {
-            Some(News::Progress(operation)) => {
+        match event {
+            Some(WorkflowEvent::Progress(operation)) => {
                 let is_new = running.announced.as_ref() != Some(&operation.nonce);
                 running.announced = Some(operation.nonce.clone());
                 let is_removal = operation.kind.is_scale_down();
@@ -149,8 +96,8 @@ impl ClusterTask<'_> {
                 }
                 self.show_step(operation);
             }
-            Some(News::Removal(clone)) => running.leaving = clone,
-            Some(News::Message(level, text)) => {
+            Some(WorkflowEvent::Own(Removal(clone))) => running.leaving = clone,
+            Some(WorkflowEvent::Message(level, text)) => {
                 // Other machines only have the rows of the steps, so a remark is a detail of the last one.
                 let operation = running.announced.clone();
                 let message = EventKind::Finding { level, droplet, text };
@@ -175,5 +122,28 @@ impl ClusterTask<'_> {
             self.refresh_soon();
         }
         self.handle_progress(operation);
+    }
+}
+
+async fn replace(mut replacement: Replacement, mut context: WorkflowContext<Removal>) {
+    let events = Arc::clone(&context.events);
+    let begin = |step: &Plan| {
+        if let Some(clone) = step.existing().first() {
+            events.send(WorkflowEvent::Own(Removal(clone.droplet)));
+        }
+    };
+    let mut driver = context.driver();
+    let end = driver.replace_clone(&mut replacement, &begin).await;
+
+    let observation = driver.observation.as_deref();
+    let result = replacement.describe(observation).to_advice();
+    match end {
+        // The event of its only operation says the same.
+        Ok(()) if replacement.only_deletes && replacement.is_removed() => {}
+        Ok(()) => events.send(WorkflowEvent::Message(Level::Info, result)),
+        Err(error) => {
+            let why = error.describe().into_sentence(observation);
+            events.send(WorkflowEvent::Message(Level::Warning, advise!("{}. {}", why, result)));
+        }
     }
 }

@@ -1,19 +1,15 @@
-//! Runs a series for the interface. A driver does that beside this task, like a command on another
-//! machine, so that autoscaling goes on between its steps.
+//! Runs a series for the interface, as a `workflow`.
 
 use std::sync::Arc;
-use std::time::Duration;
-
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use super::ClusterTask;
-use crate::control::scaling::{Kind, OperationState, Reporter};
+use super::workflow::{Workflow, WorkflowContext, WorkflowEvent};
+use crate::control::scaling::{Kind, OperationState};
 use crate::control::worker::command::ConfirmedSeries;
 use crate::control::worker::control_loop::event::EventKind;
+use crate::control::worker::control_loop::expected::ExpectedCluster;
 use crate::control::worker::control_loop::series_state::{SeriesEnd, SeriesState};
-use crate::control::worker::controller::Controller;
-use crate::control::worker::driver::{Driver, DriverError};
+use crate::control::worker::driver::DriverError;
 use crate::control::worker::series::{
     ExtraClones, RollingSeries, SeriesDroplet, SeriesNews, find_unreachable, series_duration,
 };
@@ -22,27 +18,14 @@ use crate::model::findings::Level;
 
 /// A series that was confirmed here, and has not ended.
 pub struct RunningSeries {
-    /// The driver's progress and messages. The channel closes when the driver has ended.
-    pub(super) news: mpsc::UnboundedReceiver<News>,
-    /// Ends the series before its next step.
-    halt: CancellationToken,
+    pub(super) workflow: Workflow<SeriesEvent>,
+    is_stopped_by_release: bool,
 }
 
-pub(super) enum News {
+pub(super) enum SeriesEvent {
     Started,
-    Progress(OperationState),
-    Message(Advice),
     Advanced(Box<RollingSeries>),
     Ended(Box<RollingSeries>, SeriesEnd),
-}
-
-/// What the driver of a series needs from the control loop.
-struct SeriesRun {
-    controller: Controller,
-    observation: Arc<Observation>,
-    stop: CancellationToken,
-    halt: CancellationToken,
-    news: mpsc::UnboundedSender<News>,
 }
 
 impl ClusterTask<'_> {
@@ -76,20 +59,21 @@ impl ClusterTask<'_> {
         }));
         self.needs_publish = true;
 
-        let shared = Arc::clone(&self.shared);
-        let controller = shared
-            .controller(&self.state.spec, &self.inbox.policy, Duration::ZERO)
-            .with_writes_of(Arc::clone(self.runner.observer.cloud()));
-        let (sender, news) = mpsc::unbounded_channel();
-        let stop = shared.stopped.clone();
-        let halt = stop.child_token();
-        let run = SeriesRun { controller, observation, stop, halt: halt.clone(), news: sender };
-        tokio::spawn(async move {
-            Box::pin(run.finish(series)).await;
-            // This has kept the state's publisher alive, so that a stop waits for the series.
-            drop(shared);
-        });
-        self.inbox.series = Some(RunningSeries { news, halt });
+        let staying = self.find_staying(droplets);
+        let workflow = self.spawn_workflow(|context| run(series, staying, context));
+        self.inbox.series = Some(RunningSeries { workflow, is_stopped_by_release: false });
+    }
+
+    /// Returns the chosen droplets that are not being removed. A login to one that is may well fail.
+    fn find_staying(&self, chosen: &[SeriesDroplet]) -> Vec<Droplet> {
+        let Some(expected) = ExpectedCluster::after_running_work(&self.state) else {
+            return Vec::new();
+        };
+        chosen
+            .iter()
+            .filter_map(|droplet| expected.observation.droplet(droplet.id))
+            .cloned()
+            .collect()
     }
 
     fn observation_for_series(&self) -> Result<Arc<Observation>, Advice> {
@@ -105,35 +89,59 @@ impl ClusterTask<'_> {
 
     pub(super) fn halt_series(&mut self) {
         let Some(running) = &self.inbox.series else { return };
-        running.halt.cancel();
+        running.workflow.stop.after_step.cancel();
         self.change_series(|state| state.is_halting = true);
     }
 
+    /// Stops the series after its present step, because a release replaces the droplets that are left.
+    pub(super) fn halt_series_for_release(&mut self) {
+        if let Some(running) = &mut self.inbox.series {
+            running.is_stopped_by_release = true;
+        }
+        self.halt_series();
+    }
+
+    /// Publishes how a stop ends the series, so that the program can say how to go on.
+    pub(super) async fn follow_series_to_end(&mut self) {
+        while let Some(running) = &mut self.inbox.series {
+            let event = running.workflow.events.recv().await;
+            self.handle_series_event(event);
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
+    }
+
     /// Shows the progress or a message of the series. `None` means that its driver is gone.
-    pub(super) fn handle_series_news(&mut self, news: Option<News>) {
+    pub(super) fn handle_series_event(&mut self, event: Option<WorkflowEvent<SeriesEvent>>) {
         let now = self.shared.cloud.clock().now();
-        match news {
-            Some(News::Started) => self.change_series(|state| state.started_at = Some(now)),
-            Some(News::Progress(operation)) => self.show_series_step(operation),
-            Some(News::Message(text)) => self.change_series(|state| state.message = Some(text)),
-            Some(News::Advanced(series)) => self.change_series(|state| {
-                state.series = *series;
-                state.advanced_at = Some(now);
-                state.message = None;
-            }),
-            Some(News::Ended(series, end)) => {
+        match event {
+            Some(WorkflowEvent::Progress(operation)) => self.show_series_step(operation),
+            Some(WorkflowEvent::Message(_, text)) => {
+                self.change_series(|state| state.message = Some(text));
+            }
+            Some(WorkflowEvent::Own(SeriesEvent::Started)) => {
+                self.change_series(|state| state.started_at = Some(now));
+            }
+            Some(WorkflowEvent::Own(SeriesEvent::Advanced(series))) => {
+                self.change_series(|state| {
+                    state.series = *series;
+                    state.advanced_at = Some(now);
+                    state.message = None;
+                })
+            }
+            Some(WorkflowEvent::Own(SeriesEvent::Ended(series, end))) => {
                 self.change_series(|state| state.series = *series);
                 self.end_series(end);
             }
             None => {
+                self.change_series(|state| state.series.sort_out_started(None));
                 let problem = "an internal error. Check the cluster after the next refresh";
                 self.end_series(SeriesEnd { problem: Some(problem.into()), ..Default::default() });
             }
         }
     }
 
-    fn end_series(&mut self, end: SeriesEnd) {
-        self.inbox.series = None;
+    fn end_series(&mut self, mut end: SeriesEnd) {
+        end.is_for_release = self.inbox.series.take().is_some_and(|it| it.is_stopped_by_release);
         let now = self.shared.cloud.clock().now();
         self.change_series(|state| {
             state.ended_at = Some(now);
@@ -180,62 +188,63 @@ impl ClusterTask<'_> {
     }
 }
 
-impl SeriesRun {
-    async fn finish(mut self, mut series: RollingSeries) {
-        let mut end = SeriesEnd::default();
-        if let Some(command) = series.work.command() {
-            let find = |droplet: &SeriesDroplet| self.observation.droplet(droplet.id);
-            let droplets: Vec<&Droplet> = series.waiting.iter().filter_map(find).collect();
-            let say = |text: &str| drop(self.news.send(News::Message(text.into())));
-            say("Trying the logins first");
-            let shell = &*self.controller.shell;
-            end.unreachable =
-                find_unreachable(shell, &droplets, command.limit, &self.halt, &say).await;
-        }
-
-        if self.halt.is_cancelled() {
-            end.unreachable.clear();
-        } else if end.unreachable.is_empty() {
-            end = self.drive(&mut series).await;
-        } else {
-            end.problem = Some("nothing was run, because a login failed".into());
-        }
-        // Sending fails if the control loop has ended.
-        let _ = self.news.send(News::Ended(Box::new(series), end));
+/// Tries the logins to `droplets` if the series has a command, and then runs it.
+async fn run(
+    mut series: RollingSeries,
+    droplets: Vec<Droplet>,
+    mut context: WorkflowContext<SeriesEvent>,
+) {
+    let events = Arc::clone(&context.events);
+    let stop = context.stop.after_step.clone();
+    let mut end = SeriesEnd::default();
+    if let Some(command) = series.work.command() {
+        let say = |text: &str| events.send(WorkflowEvent::Message(Level::Info, text.into()));
+        say("Trying the logins first");
+        let droplets: Vec<&Droplet> = droplets.iter().collect();
+        let shell = Arc::clone(&context.controller.shell);
+        end.unreachable = find_unreachable(&*shell, &droplets, command.limit, &stop, &say).await;
     }
 
-    async fn drive(&mut self, series: &mut RollingSeries) -> SeriesEnd {
-        let Self { controller, stop, halt, news, .. } = self;
-        let say = |text: &Advice| drop(news.send(News::Message(text.clone())));
-        let progress = news.clone();
-        let report: Reporter =
-            Arc::new(move |state| drop(progress.send(News::Progress(state.clone()))));
-        let tell = |told: SeriesNews<'_>| match told {
-            SeriesNews::Started => drop(news.send(News::Started)),
-            SeriesNews::Advanced(now) => drop(news.send(News::Advanced(Box::new(now.clone())))),
-            // The interface adds no temporary clone.
-            SeriesNews::StepsDone | SeriesNews::Removing(_) | SeriesNews::RemovalEnded(_) => {}
-        };
+    if stop.is_cancelled() {
+        end.unreachable.clear();
+    } else if end.unreachable.is_empty() {
+        end = drive(&mut series, &mut context).await;
+    } else {
+        end.problem = Some("nothing was run, because a login failed".into());
+    }
+    events.send(WorkflowEvent::Own(SeriesEvent::Ended(Box::new(series), end)));
+}
 
-        let mut driver = Driver::new(controller, &say, report, stop.clone());
-        driver.announces_operations = false;
-        driver.halt = halt.clone();
-        let problem = match driver.run_series(series, &tell).await {
-            Ok(()) => series.describe_failed_reboot().map(|message| message.to_advice()),
-            Err(DriverError::Stopped) if halt.is_cancelled() => None,
-            Err(error) => {
-                let failure = series.describe_failed_command(&error, driver.last_end.as_ref());
-                // After a stop, the process exits too soon for another operation.
-                if failure.is_some() && !stop.is_cancelled() {
-                    // Its operation is an event, and a droplet that stays out is a problem of the cluster.
-                    let _ = driver.put_back_after_command().await;
-                }
-                Some(failure.unwrap_or_else(|| error.describe()))
+async fn drive(
+    series: &mut RollingSeries,
+    context: &mut WorkflowContext<SeriesEvent>,
+) -> SeriesEnd {
+    let events = Arc::clone(&context.events);
+    let tell = |news: SeriesNews<'_>| match news {
+        SeriesNews::Started => events.send(WorkflowEvent::Own(SeriesEvent::Started)),
+        SeriesNews::Advanced(now) => {
+            events.send(WorkflowEvent::Own(SeriesEvent::Advanced(Box::new(now.clone()))));
+        }
+        // The interface adds no temporary clone.
+        SeriesNews::StepsDone | SeriesNews::Removing(_) | SeriesNews::RemovalEnded(_) => {}
+    };
+
+    let mut driver = context.driver();
+    let problem = match driver.run_series(series, &tell).await {
+        Ok(()) => series.describe_failed_reboot().map(|message| message.to_advice()),
+        Err(DriverError::Stopped) if driver.stop.after_step.is_cancelled() => None,
+        Err(error) => {
+            let failure = series.describe_failed_command(&error, driver.last_end.as_ref());
+            // After a stop, the process exits too soon for another operation.
+            if failure.is_some() && !driver.stop.now.is_cancelled() {
+                // Its operation is an event, and a droplet that stays out is a problem of the cluster.
+                let _ = driver.put_back_after_command().await;
             }
-        };
+            Some(failure.unwrap_or_else(|| error.describe()))
+        }
+    };
 
-        let errors = driver.server_errors.take().unwrap_or_default();
-        let remarks = std::mem::take(&mut controller.remarks);
-        SeriesEnd { problem, errors, remarks, unreachable: Vec::new() }
-    }
+    let errors = driver.server_errors.take().unwrap_or_default();
+    let remarks = driver.controller.take_remarks();
+    SeriesEnd { problem, errors, remarks, ..SeriesEnd::default() }
 }
