@@ -2,6 +2,7 @@
 //! runs it on real servers.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,13 +10,14 @@ use dropscale::cluster::{
     Droplet, DropletId, FailureClass, HookCommand, Nonce, Preparation, ToAdvice,
 };
 use dropscale::io::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks};
-use dropscale::scaling::{Change, OperationState, PlanOptions};
+use dropscale::scaling::{Change, OperationState, PlanOptions, RollingTask};
 use dropscale::simulator::{SharedWorld, World};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::bench::Bench;
+use super::bench::{Bench, automatic};
+use crate::driving::Drive;
 use crate::jobs::workers;
 use crate::random::actors::run::queue_workers::Workers;
 use crate::release::driver::{MINUTE, cluster};
@@ -337,4 +339,34 @@ async fn autoscaling_stops_the_other_machines_before_its_first_operation() {
     preparing(&mut bench, MINUTE);
     bench.serve_for(MINUTE).await;
     assert_eq!(bench.traces(), ["dropscale:prepare:web:600"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_beside_an_addition_waits_for_its_hook_and_no_longer() {
+    let mut bench = cluster(2, "");
+    let hook_time = MINUTE * 8;
+    let runs = preparing(&mut bench, hook_time);
+    let id = bench.by_hand("web002", |_, id| id);
+    let command = Arc::new(|_| sleep(MINUTE * 5).map(|()| true).boxed());
+    let step = bench.run(Change::Roll(RollingTask { droplets: vec![DropletId(id)], run: command }));
+    let addition = async {
+        sleep(MINUTE * 2).await;
+        let controller = bench.controller();
+        controller.run(automatic(Change::Up(1)), Arc::new(|_| {}), pending()).await
+    };
+    let wait_after_start_of_hook = async {
+        while runs.lock().unwrap().started == 0 {
+            sleep(Duration::from_secs(1)).await;
+        }
+        let started_at = Instant::now();
+        while !bench.world.with(|world| is_attached(world, id)) {
+            sleep(Duration::from_secs(1)).await;
+        }
+        started_at.elapsed()
+    };
+
+    let all = async { tokio::join!(Box::pin(step), Box::pin(addition), wait_after_start_of_hook) };
+    let (step, _, wait) = tokio::time::timeout(MINUTE * 30, all).await.unwrap();
+    assert_eq!(text(&step), "web002 gets requests again");
+    assert!((hook_time..hook_time + MINUTE).contains(&wait), "{wait:?}");
 }
