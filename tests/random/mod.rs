@@ -12,5 +12,6 @@ mod monitor;
 mod promises;
 mod rollouts;
 mod seeds;
+mod series;
 pub mod traffic;
 mod waits;
