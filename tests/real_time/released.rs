@@ -30,7 +30,7 @@ const NAMES: [&str; 5] = [
 
 #[test]
 fn everything_for_the_last_release_still_works() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/bcbea3b2");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/b24f8850");
     let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
     Theme::load(&folder.join("theme.toml")).unwrap();
 
@@ -184,6 +184,11 @@ fn the_journal_of_bcbea3b2_is_read_whole() {
 }
 
 #[test]
+fn the_journal_of_b24f8850_is_read_whole() {
+    assert_read_whole(include_str!("../released/b24f8850/state/journal.jsonl"));
+}
+
+#[test]
 fn the_short_journal_of_each_release_is_read_whole() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     let mut journals = files_in(&root, "jsonl");
@@ -258,6 +263,13 @@ fn a_base_droplet_that_bcbea3b2_has_retired_stays_out_while_the_cluster_grows() 
 }
 
 #[test]
+fn the_history_shows_the_work_records_of_b24f8850() {
+    let site = with_started_release(include_str!("../released/b24f8850/release.toml"), "");
+
+    site.run("history", 0).says("web-v2").says("reboot").says("web002");
+}
+
+#[test]
 fn the_history_shows_the_caveats_of_a_release_of_694cd97() {
     let site = with_started_release(include_str!("../released/694cd97/release.toml"), "");
 
@@ -318,9 +330,9 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 /// Droplets keep the scripts that were installed on them. Once the probe changes, `servers` has to
 /// test the released one too, as it does with the dispatcher.
 #[test]
-fn the_probe_of_bcbea3b2_is_the_one_that_the_ssh_tests_run() {
+fn the_probe_of_b24f8850_is_the_one_that_the_ssh_tests_run() {
     assert_eq!(
-        include_str!("../released/bcbea3b2/probe.sh"),
+        include_str!("../released/b24f8850/probe.sh"),
         include_str!("../../assets/probe.sh")
     );
 }

@@ -17,7 +17,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 16] = [
+const RELEASES: [(&str, &str); 17] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -34,6 +34,7 @@ const RELEASES: [(&str, &str); 16] = [
     ("0150406", include_str!("0150406/cloud.toml")),
     ("090c306", include_str!("090c306/cloud.toml")),
     ("bcbea3b2", include_str!("bcbea3b2/cloud.toml")),
+    ("b24f8850", include_str!("b24f8850/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.

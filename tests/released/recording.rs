@@ -68,3 +68,8 @@ fn what_090c306_has_recorded_is_read_whole() {
 fn what_bcbea3b2_has_recorded_is_read_whole() {
     assert_eq!(count_samples("bcbea3b2"), [60, 20, 8]);
 }
+
+#[test]
+fn what_b24f8850_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("b24f8850"), [65, 64, 21, 2]);
+}

@@ -52,7 +52,7 @@ impl Workers {
         if key == Key::ReleasedDispatcher {
             workers
                 .0
-                .write("dropscale-dispatch", include_str!("../../released/bcbea3b2/dispatch.sh"));
+                .write("dropscale-dispatch", include_str!("../../released/b24f8850/dispatch.sh"));
         }
         workers.configure(&Fleet::user(), settings);
         workers
