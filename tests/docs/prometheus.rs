@@ -90,8 +90,11 @@ mod servers {
     #[ignore = "needs promtool"]
     fn every_limit_counts_as_the_maximum() {
         let mut input = Vec::new();
-        for (cluster, droplets, is_reached) in [("full", 9, 0), ("costly", 4, 1), ("calm", 4, 0)] {
+        let clusters =
+            [("full", 9, 9, 0), ("costly", 4, 4, 1), ("calm", 4, 4, 0), ("retired", 9, 8, 0)];
+        for (cluster, droplets, counted, is_reached) in clusters {
             input.push(series("dropscale_droplets", cluster, &format!("{droplets}x20")));
+            input.push(series("dropscale_droplets_counted", cluster, &format!("{counted}x20")));
             input.push(series("dropscale_droplets_max", cluster, "9x20"));
             input.push(series("dropscale_limit_reached", cluster, &format!("{is_reached}x20")));
         }

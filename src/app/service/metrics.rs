@@ -79,10 +79,15 @@ const ALWAYS: [Family<ClusterState>; 4] = [
 ];
 
 /// Metrics that are absent if the last data is too old.
-const CURRENT: [Family<ClusterState>; 18] = [
+const CURRENT: [Family<ClusterState>; 19] = [
     family("dropscale_droplets", "Droplets in the cluster.", |cluster| {
         seen(cluster, |seen| seen.count() as f64)
     }),
+    family(
+        "dropscale_droplets_counted",
+        "Droplets that count towards the maximum: all but a retired base droplet.",
+        |cluster| seen(cluster, |seen| seen.count_for_maximum() as f64),
+    ),
     family("dropscale_droplets_serving", "Droplets that serve requests.", |cluster| {
         seen(cluster, |seen| seen.serving().count() as f64)
     }),
@@ -343,6 +348,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::model::cluster::RETIRED_TAG;
     use crate::model::findings::Level;
     use crate::model::policy::decide;
     use crate::tui::fixtures::Fixture;
@@ -364,6 +370,19 @@ mod tests {
             let line = format!("\ndropscale_limit_reached{{cluster=\"web\"}} {expected}\n");
             assert!(page.contains(&line), "{page}");
         }
+    }
+
+    #[test]
+    fn a_retired_base_droplet_is_not_counted_for_the_maximum() {
+        let mut cluster = Fixture::new(3).build().clusters.remove(0);
+        let observation = Arc::make_mut(&mut cluster.evaluation.as_mut().unwrap().observation);
+        let base = &mut observation.members[0];
+        base.attached = false;
+        base.droplet.tags.push(RETIRED_TAG.to_owned());
+
+        let page = render(None, &[&cluster], &[current(&cluster)]);
+        assert!(page.contains("\ndropscale_droplets{cluster=\"web\"} 3\n"), "{page}");
+        assert!(page.contains("\ndropscale_droplets_counted{cluster=\"web\"} 2\n"), "{page}");
     }
 
     #[test]
