@@ -411,6 +411,30 @@ async fn a_list_that_hangs_is_skipped_for_five_minutes_and_the_plan_says_so() {
     assert_eq!(observer.read().await.unwrap().firewalls.len(), 1);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_token_that_may_not_read_firewalls_adds_clones_with_a_warning() {
+    for is_private in [false, true] {
+        let bench =
+            with_firewalls(&format!("cluster.clones = 0\ncluster.private = {is_private}"), &[&[]]);
+        fail(&bench, ApiFault::Error(ApiError::missing_scope()), |call| {
+            call.path == "/v2/firewalls"
+        });
+        let is_listed = async || bench.findings().await.contains("firewall:read");
+        assert!(!is_listed().await, "there is no clone yet");
+
+        let seen = bench.look().await;
+        let plan =
+            Change::Up(1).plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+        let warnings = Advice::join(plan.warnings.texts(), "; ").plain();
+        assert_eq!(warnings.contains("the scope firewall:read"), !is_private, "{warnings}");
+        add(&bench, 1).await;
+        assert_eq!(is_listed().await, !is_private);
+
+        bench.world.with(World::clear_injection);
+        assert!(!is_listed().await, "the token has the scope now");
+    }
+}
+
 async fn read_faults(bench: &Bench, observer: &mut Observer) -> Vec<FirewallFault> {
     let seen = observer.read().await.unwrap();
     let found = findings(&seen, &bench.spec, &bench.policy).into_iter();

@@ -61,6 +61,7 @@ fn of_clusters() -> Vec<FindingKind> {
         FindingKind::DropletsOutsideCluster { droplets: vec![DropletId(77)] },
         FindingKind::FirewallGap { name: s("web"), protects_serving: false },
         FindingKind::FirewallGap { name: s("web"), protects_serving: true },
+        FindingKind::FirewallsForbidden,
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::Failed },
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::Pending },
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::MissingDenial },

@@ -110,7 +110,10 @@ fn topic_of_finding(finding: &Finding) -> Topic {
 fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     match kind {
         // Controllers or people act at the same time.
-        FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
+        FindingKind::SeveralLocks { .. }
+        | FindingKind::ScaledRepeatedly { .. }
+        // The check of the token names the missing scope.
+        | FindingKind::FirewallsForbidden => true,
         FindingKind::Unhealthy | FindingKind::FailsCheck => {
             facts.findings.iter().any(|other| matches!(other.kind, FindingKind::MassFailure(_)))
         }

@@ -108,6 +108,9 @@ impl FindingGroup<'_> {
             }
             FindingKind::UncheckedClones { .. } => "no clone is marked as unchecked".to_owned(),
             FindingKind::HookFails { .. } => "`clone.check` passes".to_owned(),
+            FindingKind::FirewallsForbidden => {
+                "no clone's firewalls are unknown any more".to_owned()
+            }
             FindingKind::NobodyScales { .. } => "a machine scales this cluster again".to_owned(),
             FindingKind::Release(ReleaseFinding::Blocked(_)) => {
                 "the release is no longer blocked".to_owned()

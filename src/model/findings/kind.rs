@@ -51,6 +51,8 @@ pub enum FindingKind {
     },
     /// A firewall does not work for clones, although they have one.
     Firewall { name: String, fault: FirewallFault },
+    /// There are public clones, and the token may not read the firewalls.
+    FirewallsForbidden,
     /// A scaling marker is dated in the future and ignored.
     FutureMarker { at: Timestamp },
     /// A backoff ends later than any backoff can, and is ignored.

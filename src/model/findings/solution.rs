@@ -67,6 +67,9 @@ impl FindingGroup<'_> {
             }
             FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
             FindingKind::Firewall { fault, .. } => self.with_command(fault.solution()),
+            FindingKind::FirewallsForbidden => {
+                "use a token with the scopes firewall:read and firewall:update".into()
+            }
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => advise!(
                 "run `sudo timedatectl set-ntp true` on the machine that wrote it, then {}",
                 dropscale("doctor --fix")

@@ -162,6 +162,22 @@ fn a_token_that_scales_must_see_the_firewalls() {
 }
 
 #[test]
+fn every_status_says_that_the_firewalls_of_clones_are_unknown() {
+    let mut limited = scenario(1, 0.25);
+    let scopes =
+        dropscale::control::doctor::SCOPES.split_whitespace().filter(|it| *it != "firewall:read");
+    limited.account.scopes = Some(scopes.map(str::to_owned).collect());
+    let api = Api::of(&limited);
+
+    // The second command has the cache of the first.
+    let home = tempfile::tempdir().unwrap();
+    for _ in 0..2 {
+        let (code, text) = run(&mut program(home.path(), &api.url, &["status"]));
+        assert!(code == 0 && text.contains("firewall:read"), "{text}");
+    }
+}
+
+#[test]
 fn a_failed_read_is_a_note_that_quotes_no_password() {
     let api = Api::new(0, 0.25);
     for status in [200, 400] {

@@ -190,7 +190,10 @@ impl Observer {
         let balancer = observation.load_balancer.as_ref();
         let of_base = observation.firewalls.clone();
         let are_sound = of_base.iter().all(|firewall| firewall.covers_clones(&self.spec, balancer));
-        if observation.base.is_none() || !are_sound || self.names.firewalls.has_problem {
+        // A later command would take a cached empty list for an account without firewalls.
+        let is_known = observation.firewall_list.is_known();
+        if observation.base.is_none() || !is_known || !are_sound || self.names.firewalls.has_problem
+        {
             return None;
         }
         Some(CachedFirewalls { read_at: self.names.firewalls.read_at()?, of_base })

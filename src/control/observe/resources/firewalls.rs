@@ -22,6 +22,8 @@ pub struct FirewallCache {
     read_at: Option<Timestamp>,
     /// When the last request ended, if it failed.
     failed_at: Option<Timestamp>,
+    /// What the last response that was no transient error has made of the list.
+    answer: FirewallList,
     /// Whether the last observation showed something whose end should be noticed soon.
     pub has_problem: bool,
 }
@@ -36,6 +38,9 @@ impl FirewallCache {
     }
 
     pub fn state(&self) -> FirewallList {
+        if self.answer != FirewallList::Read {
+            return self.answer;
+        }
         match (self.failed_at, self.read_at) {
             (None, _) => FirewallList::Read,
             (Some(_), Some(_)) => FirewallList::Outdated,
@@ -59,8 +64,8 @@ impl FirewallCache {
         self.read_at = Some(read_at);
     }
 
-    /// Stores a response. The token need not be allowed to read firewalls, so a lasting error counts
-    /// as an empty list.
+    /// Stores a response. The token need not be allowed to read firewalls, so a lasting error leaves
+    /// an empty list, which is marked as unknown.
     pub fn store(
         &mut self,
         response: Result<Vec<Firewall>, CloudError>,
@@ -79,6 +84,11 @@ impl FirewallCache {
             return;
         }
 
+        self.answer = match &response {
+            Ok(_) => FirewallList::Read,
+            Err(error) if error.is_unauthorized() => FirewallList::Forbidden,
+            Err(_) => FirewallList::Unknown,
+        };
         let mut firewalls = response.unwrap_or_default();
         for firewall in &mut firewalls {
             self.date_pending_changes(firewall, now);

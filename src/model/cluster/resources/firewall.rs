@@ -12,13 +12,21 @@ use crate::model::cluster::{
 /// How well the account's firewalls are known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum FirewallList {
-    /// The last request has been answered, if only with a refusal of the token.
+    /// The last request has succeeded.
     #[default]
     Read,
     /// The last request has failed, so the firewalls are those of an earlier one.
     Outdated,
-    /// Every request has failed.
+    /// No request has succeeded, or the last one was rejected.
     Unknown,
+    /// The token may not read them.
+    Forbidden,
+}
+
+impl FirewallList {
+    pub(crate) fn is_known(self) -> bool {
+        matches!(self, Self::Read | Self::Outdated)
+    }
 }
 
 /// A cloud firewall. It protects the droplets that it lists, and those with one of its tags.
