@@ -183,8 +183,8 @@ impl Monitor {
         let max = raised.map(|limits| limits.max).fold(policy.max, usize::max);
         promises::check_maximum(world.droplets().count(), max, beyond)?;
 
-        let cost = world.droplets().map(|droplet| droplet.size.price_monthly).sum();
-        promises::check_spending(cost, policy.max_monthly_cost)
+        let prices = world.droplets().map(|droplet| (droplet.size.price_monthly, &droplet.tags));
+        promises::check_spending(prices, policy.max_monthly_cost)
     }
 
     fn check_departure(&mut self, world: &World) -> Result<(), Breach> {

@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use dropscale::cluster::{PROTECT_TAG, RETIRED_TAG, parse_replaces};
+use dropscale::cluster::{DropletId, PROTECT_TAG, RETIRED_TAG, parse_replaces, replaces_tag};
+use jiff::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Breach {
@@ -79,11 +80,44 @@ pub fn check_minimum(count: usize, min: usize) -> Result<(), Breach> {
     Ok(())
 }
 
-pub fn check_spending(cost: f64, limit: Option<u32>) -> Result<(), Breach> {
-    match limit {
-        Some(limit) if cost > f64::from(limit) => Err(Breach::AboveSpendingLimit { cost, limit }),
-        _ => Ok(()),
+/// Takes the monthly price and the tags of each droplet. In a rollback with `--extra`, one successor may
+/// exceed the limit.
+pub fn check_spending<'a>(
+    droplets: impl Iterator<Item = (f64, &'a BTreeSet<String>)>,
+    limit: Option<u32>,
+) -> Result<(), Breach> {
+    let Some(limit) = limit else { return Ok(()) };
+    let mut cost = 0.0;
+    let mut dearest_successor = 0.0_f64;
+    let mut is_rollback_with_extra = false;
+    for (price, tags) in droplets {
+        cost += price;
+        if tags.iter().any(|tag| parse_replaces(tag).is_some()) {
+            dearest_successor = dearest_successor.max(price);
+        }
+        is_rollback_with_extra |=
+            tags.iter().any(|tag| is_extra_tag(tag) && tag.contains(":rejected:"));
     }
+
+    let excess = if is_rollback_with_extra { dearest_successor } else { 0.0 };
+    if cost > f64::from(limit) + excess {
+        return Err(Breach::AboveSpendingLimit { cost, limit });
+    }
+    Ok(())
+}
+
+#[test]
+fn only_one_successor_of_a_rollback_with_extra_may_exceed_the_spending_limit() {
+    let is_allowed = |release_ending: &str, successors: usize| {
+        let base = BTreeSet::from([format!("dropscale-release:web:2:{release_ending}")]);
+        let successor = BTreeSet::from([replaces_tag(DropletId(2), Timestamp::UNIX_EPOCH)]);
+        let droplets = [&base].into_iter().chain(vec![&successor; successors]);
+        check_spending(droplets.map(|tags| (6.0, tags)), Some(6)).is_ok()
+    };
+    assert!(is_allowed("rejected:1:s:2:s:extra", 1));
+    assert!(!is_allowed("rejected:1:s:2:s:extra", 2));
+    assert!(!is_allowed("rejected:1:s:2:s", 1));
+    assert!(!is_allowed("trial:1:s:2:s:extra", 1));
 }
 
 /// The droplets that may exist besides those that `max` allows.

@@ -175,9 +175,8 @@ async fn a_rollback_never_returns_a_retired_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rollback_at_the_spending_limit_names_the_retired_base_droplet_as_its_way_out() {
-    let mut bench = cluster(0, "");
-    bench.configure().max_monthly_cost = Some(12);
+async fn a_rollback_at_the_droplet_limit_names_the_retired_base_droplet_as_its_way_out() {
+    let bench = cluster(0, "account.droplet_limit = 2");
     bench.deploy("built --yes").await.succeeds();
     bench.refuses("--undo --extra", "`dropscale attach web-base`").await;
 

@@ -8,6 +8,7 @@ mod hotfix;
 pub mod large;
 mod late_advice;
 mod named_rollback;
+mod overspending;
 mod rejection;
 mod renewal;
 mod requests;

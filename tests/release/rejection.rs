@@ -21,7 +21,7 @@ impl Bench {
         Advice::join(plan.unwrap().warnings.iter(), "\n").plain()
     }
 
-    async fn warnings_of(&self, line: &str) -> String {
+    pub async fn warnings_of(&self, line: &str) -> String {
         self.warnings(Change::Deploy(self.request(line).await)).await
     }
 }

@@ -71,7 +71,7 @@ impl<'a> Swap<'a> {
         let mut creations: FuturesUnordered<_> =
             self.awaited_creations().into_iter().map(|id| self.wait_until_created(id)).collect();
 
-        let mut started = self.room_without(&[]);
+        let mut started = self.room_at_start();
         running.push(self.add(0..started, self.rollout.observation).boxed());
         for (index, clone) in (self.replaced.len()..).zip(&self.leaving) {
             let member = self.rollout.observation.member(clone.droplet);
@@ -136,6 +136,11 @@ impl<'a> Swap<'a> {
     fn is_lasting(&self) -> bool {
         self.replaced == self.rollout.observation.base.as_slice()
             && self.rollout.needs_lasting_clone()
+    }
+
+    /// Returns how many successors can start before any clone has left.
+    fn room_at_start(&self) -> usize {
+        if self.rollout.clone_to_overspend_for().is_some() { 1 } else { self.room_without(&[]) }
     }
 
     /// Returns for how many of the successors there is room once these clones are gone.

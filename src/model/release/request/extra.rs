@@ -40,6 +40,12 @@ impl Deployment {
 
         let allows_extra = true;
         let deployment = self.clone().with_options(allows_extra, self.retires_base);
+        // The spending limit is never exceeded for speed, and a refusal explains what `--extra` costs.
+        let after = deployment.after_start(observation, spec, policy)?;
+        if Rollout::running(&after, spec, policy)?.exceedable_limit().is_some() {
+            return None;
+        }
+
         let faster = deployment.effort(observation, spec, policy)?;
         let time_saved = match self.effort(observation, spec, policy) {
             Some(usual) if usual.rounds <= faster.rounds => return None,

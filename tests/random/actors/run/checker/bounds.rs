@@ -75,8 +75,8 @@ impl Checker {
             ..BeyondMaximum::new(base.map(|(id, _)| *id), tags)
         };
         let count = promises::check_maximum(self.members().count(), self.policy.max, beyond);
-        let cost =
-            promises::check_spending(self.monthly_cost().into(), self.configured.max_monthly_cost);
+        let prices = self.members().map(|seen| (f64::from(seen.monthly), &seen.tags));
+        let cost = promises::check_spending(prices, self.configured.max_monthly_cost);
         count.and(cost).err().map(|breach| breach.to_string())
     }
 
