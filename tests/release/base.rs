@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dropscale::cluster::{Metric, Release, ReleaseState};
+use dropscale::cluster::{Metric, RETIRED_TAG, Release, ReleaseState};
 use dropscale::scaling::Change;
 use dropscale::simulator::Flaw;
 
@@ -182,6 +182,55 @@ async fn a_rollback_at_the_droplet_limit_names_the_retired_base_droplet_as_its_w
 
     bench.run(Change::Attach(bench.look().await.base.unwrap())).await;
     bench.deploy("--undo").await.succeeds();
+    assert_eq!(bench.versions(), [OLD]);
+}
+
+/// Starts a release in a cluster at its maximum of two, and returns once the base droplet's successor
+/// exists.
+async fn start_retirement(line: &str) -> Bench {
+    let mut bench = cluster(1, "");
+    bench.configure().max = 2;
+    bench.start(line).await;
+    bench.serve_until(|seen| seen.replacements().any(|clone| clone.replaces == seen.base)).await;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_successor_stays_if_a_person_takes_the_base_droplet_out_first() {
+    for (way, flag) in
+        sample(2, [("detach", "--yes"), ("by hand", "--retire-base"), ("off", "--yes")])
+    {
+        let bench = start_retirement(&format!("built --extra {flag}")).await;
+        let base = bench.look().await.base.unwrap();
+        match way {
+            "detach" => assert!(bench.run(Change::Detach(base)).await.outcome.unwrap().is_done()),
+            "by hand" => bench.world.with(|world| world.detach_by_hand(base.0)),
+            _ => assert!(bench.world.with(|world| world.power_off(base.0))),
+        }
+        assert!(!bench.findings().await.contains("more than the maximum"), "{way}");
+
+        bench.serve().await;
+        bench.serve_for(MINUTE * 5).await;
+        let end = (bench.versions(), is_base_attached(&bench).await);
+        assert_eq!(end, (vec!["built".into(); 2], false), "{way}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_was_out_before_the_release_is_not_retired_and_keeps_its_place() {
+    let mut bench = cluster(1, "");
+    bench.configure().max = 2;
+    bench.run(Change::Detach(bench.look().await.base.unwrap())).await;
+    bench.deploy("built --extra --yes").await.succeeds();
+    assert_eq!(bench.versions(), ["built"]);
+    assert!(!bench.look().await.base_member().unwrap().droplet.has_tag(RETIRED_TAG));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_removes_the_successor_of_a_base_droplet_that_was_taken_out() {
+    let bench = start_retirement("built --extra --yes").await;
+    bench.run(Change::Detach(bench.look().await.base.unwrap())).await;
+    bench.deploy("--undo --yes").await.succeeds();
     assert_eq!(bench.versions(), [OLD]);
 }
 

@@ -69,6 +69,15 @@ impl Observation {
         self.replacements().any(|clone| clone.replaces == self.base)
     }
 
+    /// Returns true if a person has taken the base droplet out of service after its successor was created.
+    /// The release still retires it, because the successor would otherwise have no place below `max`.
+    pub(crate) fn has_base_left_early(&self) -> bool {
+        let is_out = |base: &Member| base.stage().is_detached() || base.is_off();
+        self.base_member().is_some_and(is_out)
+            && self.retired_base().is_none()
+            && self.has_base_successor()
+    }
+
     /// Returns true if the running release means to retire the base droplet.
     pub(crate) fn is_base_due_to_leave(&self) -> bool {
         if self.releasing.is_none() {
@@ -79,7 +88,8 @@ impl Observation {
         else {
             return false;
         };
-        if !base.is_in_rotation() || self.base_image() == Some(release.target().image) {
+        let has_place_to_give = base.is_in_rotation() || self.has_base_left_early();
+        if !has_place_to_give || self.base_image() == Some(release.target().image) {
             return false;
         }
 
