@@ -160,7 +160,7 @@ impl<'a> Context<'a> {
             }
             Remedy::LogIn { droplet, .. } => (KeyAction::Ssh, Some(*droplet)),
             Remedy::LogInAnywhere => (KeyAction::Ssh, None),
-            Remedy::Release => (KeyAction::NewRelease, None),
+            Remedy::Release | Remedy::ReleaseByName => (KeyAction::NewRelease, None),
             Remedy::RollBack { .. } => (KeyAction::RollBack, None),
             Remedy::RollBackFrom { line } if self.is_rollback_of_key(line) => {
                 (KeyAction::RollBack, None)

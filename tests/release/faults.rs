@@ -141,7 +141,11 @@ async fn the_version_before_is_used_if_the_snapshot_of_the_last_one_was_deleted(
     bench.world.with(|world| world.delete_snapshot(newer));
     bench.world.with(|world| world.delete_snapshot(new));
     let seen = look(&bench).await.unwrap();
-    let problem = Problem::SnapshotDeleted { id: new, earlier: "web-snapshot".to_owned() };
+    let problem = Problem::SnapshotDeleted {
+        id: new,
+        earlier: "web-snapshot".to_owned(),
+        is_built_elsewhere: false,
+    };
     assert_eq!(
         (seen.snapshot.as_ref().map(|image| image.id), &seen.problems[..]),
         (Some(old), &[problem][..])

@@ -1,6 +1,7 @@
 //! Releases, through the driver.
 
 mod base;
+mod built_elsewhere;
 mod cases;
 pub mod driver;
 pub mod faults;

@@ -65,7 +65,7 @@ pub(crate) async fn check_by_login(
 
     let mut diagnoses = Vec::new();
     if !remote_hooks(clone).is_empty() && has_old_dispatcher(ssh, &base_survey).await {
-        diagnoses.push(explain_old_dispatcher(name));
+        diagnoses.push(explain_old_dispatcher(name, observation));
     }
     diagnoses.extend(failures);
     diagnoses.push(about_base(
@@ -126,14 +126,19 @@ async fn has_old_dispatcher(ssh: &Ssh, survey: &Survey) -> bool {
     }
 }
 
-fn explain_old_dispatcher(name: &str) -> Diagnosis {
+fn explain_old_dispatcher(name: &str, observation: &Observation) -> Diagnosis {
+    let for_clones = if observation.is_built_elsewhere() {
+        "add it to your next build".into()
+    } else {
+        advise!("run {}", dropscale("deploy"))
+    };
     about_base(
         Level::Error,
         format!("{name} has the dispatcher of 0.3.0"),
         "It refuses every hook.",
         advise!(
-            "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run {}",
-            dropscale("deploy")
+            "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and {}",
+            for_clones
         ),
     )
 }

@@ -46,6 +46,8 @@ pub enum Problem {
         id: u64,
         /// The name of the previous snapshot.
         earlier: String,
+        /// Whether the deleted snapshot was not from the base droplet.
+        is_built_elsewhere: bool,
     },
     /// There is a newer snapshot with the configured name than that of the last release.
     NotReleased {
@@ -196,9 +198,9 @@ impl Problem {
             Self::NoSnapshot { .. } => {
                 advise!("create it from the base droplet, or correct {}", Setting::new("snapshot"))
             }
-            Self::SnapshotDeleted { earlier, .. } => {
+            Self::SnapshotDeleted { earlier, is_built_elsewhere, .. } => {
                 Advice::new("until you release another one with ")
-                    .name(Remedy::Release)
+                    .name(Remedy::release(*is_built_elsewhere))
                     .then(format!(", {earlier} is used"))
             }
             Self::NotReleased { newest, .. } => {

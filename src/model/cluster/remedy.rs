@@ -30,7 +30,10 @@ pub enum Remedy {
     },
     /// Logs in to the droplet that looks worst.
     LogInAnywhere,
+    /// Releases a new snapshot of the base droplet.
     Release,
+    /// Releases a snapshot that the person chooses.
+    ReleaseByName,
     /// Rolls back whatever was released last.
     RollBack {
         line: ShellCommand,
@@ -47,6 +50,11 @@ impl Remedy {
     /// Returns a command without a key. Its arguments must be ready for a shell.
     pub fn command(arguments: impl Into<String>) -> Self {
         Self::Command(dropscale(arguments))
+    }
+
+    /// Returns the way to release the next version, given where the one in use was built.
+    pub(crate) fn release(is_built_elsewhere: bool) -> Self {
+        if is_built_elsewhere { Self::ReleaseByName } else { Self::Release }
     }
 
     /// Returns the rollback of one version if there is a command for that, and else a plain one.
@@ -70,6 +78,7 @@ impl Remedy {
             Self::Remove(id) => dropscale(format!("down {id}")),
             Self::LogInAnywhere => dropscale("ssh"),
             Self::Release => dropscale("deploy"),
+            Self::ReleaseByName => dropscale("deploy NAME"),
             Self::PowerOn { line, .. }
             | Self::Attach { line, .. }
             | Self::LogIn { line, .. }

@@ -82,11 +82,16 @@ mod tests {
                 command: command(),
                 configured: None,
             },
-            ReleaseFinding::ClonesFail { version: version(), can_roll_back: false },
+            ReleaseFinding::ClonesFail {
+                version: version(),
+                can_roll_back: false,
+                is_built_elsewhere: false,
+            },
             ReleaseFinding::BaseServesRejected {
                 base,
                 version: version(),
                 command: Some(command()),
+                is_built_elsewhere: false,
             },
         ];
         let errors = FindingKind::ServerErrors { percent: 9.0, released: Some(version()) };

@@ -21,13 +21,33 @@ const SUSPICIOUS_FAILURES: u32 = 3;
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReleaseFinding {
     Blocked(Blockage),
-    BaseServesRejected { base: String, version: String, command: Option<ShellCommand> },
-    NotServed { version: String, command: ShellCommand },
-    ClonesFail { version: String, can_roll_back: bool },
+    BaseServesRejected {
+        base: String,
+        version: String,
+        command: Option<ShellCommand>,
+        is_built_elsewhere: bool,
+    },
+    NotServed {
+        version: String,
+        command: ShellCommand,
+    },
+    ClonesFail {
+        version: String,
+        can_roll_back: bool,
+        is_built_elsewhere: bool,
+    },
     TagsLost,
-    VersionLost { version: String, command: ShellCommand, configured: Option<ShellCommand> },
-    PauseLost { remaining: Duration },
-    LimitsLost { limits: Limits },
+    VersionLost {
+        version: String,
+        command: ShellCommand,
+        configured: Option<ShellCommand>,
+    },
+    PauseLost {
+        remaining: Duration,
+    },
+    LimitsLost {
+        limits: Limits,
+    },
 }
 
 /// Finds the problems of releases and of lost state, and reports a running release's progress.
@@ -95,6 +115,7 @@ pub(super) fn check_base(observation: &Observation, spec: &ClusterSpec) -> Optio
         base: base.droplet.name.clone(),
         version: observation.image_name(observation.base_image()?),
         command: command_to_retire_base(observation, spec),
+        is_built_elsewhere: observation.is_built_elsewhere(),
     })
 }
 
@@ -123,7 +144,11 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
     }
 
     let version = observation.version_name(&release.in_use);
-    Some(ReleaseFinding::ClonesFail { version, can_roll_back: can_roll_back(observation) })
+    Some(ReleaseFinding::ClonesFail {
+        version,
+        can_roll_back: can_roll_back(observation),
+        is_built_elsewhere: observation.is_built_elsewhere(),
+    })
 }
 
 /// Returns true if a rollback would lead to another snapshot, which exists and was not rejected.
@@ -250,6 +275,9 @@ impl ReleaseFinding {
         };
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
+            Self::BaseServesRejected { command: None, is_built_elsewhere: true, .. } => {
+                "install the version in use on it".into()
+            }
             Self::BaseServesRejected { command: None, .. } => {
                 Advice::new("correct it and ").run(Remedy::Release)
             }
@@ -257,11 +285,11 @@ impl ReleaseFinding {
                 with("let a clone take its place with ", &command.and("--retire-base"))
             }
             Self::NotServed { command, .. } => with("add a clone with ", command),
-            Self::ClonesFail { can_roll_back, .. } => {
+            Self::ClonesFail { can_roll_back, is_built_elsewhere, .. } => {
                 let remedy = match (lasting, can_roll_back) {
                     (Some(_), _) => Remedy::rollback(lasting),
                     (None, true) => Remedy::RollBack { line: dropscale("deploy --undo") },
-                    (None, false) => Remedy::Release,
+                    (None, false) => Remedy::release(*is_built_elsewhere),
                 };
                 Advice::new("if the snapshot is the cause, replace it with ").name(remedy)
             }

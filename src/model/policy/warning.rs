@@ -29,6 +29,8 @@ pub(crate) enum WarningKind {
     NoDrain,
     /// A removal takes the last clones that run the version in use.
     LastOfVersion,
+    /// A new snapshot of the base droplet replaces a version that was built elsewhere.
+    ReplacesBuild,
     /// A warning that is identified by its whole claim. Use it only if the claim has no figures
     /// that change, or if its change never waits.
     Fixed,

@@ -124,7 +124,7 @@ fn yes_does_not_let_a_resize_bring_back_the_version_of_the_base_droplet() {
         .says("`dropscale deploy built --size s-4vcpu-8gb`");
     assert_eq!(changes(site.api.requests()), before);
 
-    for line in ["deploy built --size s-4vcpu-8gb", "deploy"] {
+    for line in ["deploy built --size s-4vcpu-8gb", "deploy a"] {
         site.run(&format!("{line} --dry-run --yes"), 0);
     }
 }
@@ -165,4 +165,25 @@ fn the_plan_of_a_rollback_says_that_it_has_inherited_extra() {
     site.run("deploy built --extra --yes", 0);
     site.run("rollback --dry-run", 0).says(WARNING);
     assert!(!site.run("rollback --extra --dry-run", 0).text.contains(WARNING));
+}
+
+#[test]
+fn a_new_snapshot_of_the_retired_base_droplet_needs_a_person() {
+    let site = Site::with_built_image(0, "");
+    site.run("deploy built --yes", 0);
+
+    let before = changes(site.api.requests());
+    for flag in ["", " --retire-base"] {
+        let refused = site.run(&format!("deploy --yes{flag}"), 3);
+        refused.says("this replaces built").says("in a terminal").says("`dropscale deploy NAME`");
+    }
+    let resize = site.run("deploy --size s-4vcpu-8gb --yes", 3).text;
+    assert!(!resize.contains("`dropscale deploy`"), "{resize}");
+    let shown = site.in_terminal("deploy", "n\n");
+    assert!(shown.contains("built elsewhere") && shown.contains("[y/N]"), "{shown}");
+
+    for line in ["deploy --renew", "deploy a"] {
+        site.run(&format!("{line} --yes --dry-run"), 0);
+    }
+    assert_eq!(changes(site.api.requests()), before);
 }

@@ -1,6 +1,7 @@
 //! Which version the clones run, and what is recorded about a release. The steps of a release are
 //! in the module `release`.
 
+mod built_elsewhere;
 pub(super) mod caveats;
 pub(super) mod proof;
 pub(super) mod record;

@@ -12,6 +12,7 @@ use super::{Deployment, Rollout};
 use crate::model::cluster::{
     Advice, ClusterSpec, Observation, ReleaseState, Remedy, ToAdvice, advise,
 };
+use crate::model::policy::{Warning, WarningKind};
 use crate::util::advice::{self, ShellCommand, dropscale};
 
 /// A suggested command, and for how long it is harmless.
@@ -188,6 +189,33 @@ impl Rollout<'_> {
 }
 
 impl Deployment {
+    /// Warns if a new snapshot of the base droplet replaces a version that was built elsewhere.
+    pub(crate) fn warn_of_replaced_build(&self, observation: &Observation) -> Option<Warning> {
+        let in_use = observation.version_built_elsewhere().filter(|_| self.is_fresh)?;
+        let base = &observation.base_member()?.droplet.name;
+        let of_base = observation.base_image();
+
+        // If the last release was the base droplet's own, the new snapshot is its correction.
+        let last = observation.release.as_ref()?;
+        if last.state == ReleaseState::Rejected
+            && observation.image(last.other.image).is_some_and(|it| observation.is_of_base(it))
+            && of_base == Some(last.other.image)
+        {
+            return None;
+        }
+
+        let installed = match of_base {
+            Some(image) => format!("last ran {}", observation.image_label(image)),
+            None => "may run an older version".to_owned(),
+        };
+        let claim = format!(
+            "this replaces {}, which was built elsewhere, by a new snapshot of {base}, which \
+             {installed}",
+            observation.image_label(in_use)
+        );
+        Some(Warning::new(WarningKind::ReplacesBuild, claim))
+    }
+
     /// Warns if a rollback goes past a release that was rolled back already. The user may not
     /// know that yet.
     pub(crate) fn warn_of_earlier_rollback(&self, observation: &Observation) -> Option<String> {

@@ -71,12 +71,11 @@ fn describe_end(state: &SeriesState, end: &SeriesEnd, context: &Context) -> Stri
             lines.push(format!("Not done: {left}."));
             lines.push(format!("{condition}, mark only these, and {way_on}."));
         }
-    } else if series.work.command().is_some() {
-        let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);
-        lines.push(format!(
-            "New clones will not have changes to files. To keep them, make them on the base \
-             droplet, and release it with {key}."
-        ));
+    } else if series.work.command().is_some()
+        && let Some(observation) = context.cluster.observation()
+    {
+        let has_run_on_base = false;
+        lines.push(sentence(observation.advise_on_changed_files(has_run_on_base)));
     }
     lines.join("\n")
 }

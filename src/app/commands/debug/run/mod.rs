@@ -203,11 +203,8 @@ fn note_new_clones(
     }
 
     let ran_on_base = observation.base.is_some_and(|base| reached.contains(&base));
-    let preparation = if ran_on_base { "" } else { "make them on the base droplet and " };
-    let deploy = session.command_flags.command("deploy");
-    console.note(&format!(
-        "New clones will not have changes to files. To keep them, {preparation}run `{deploy}`"
-    ));
+    let advice = observation.advise_on_changed_files(ran_on_base);
+    console.note(&escape(&session.command_flags.complete(advice)));
 }
 
 /// Prints the results. `failure` says why a rolling command has stopped early, and `series` what

@@ -2,14 +2,15 @@
 //! unless the command line names it or what takes its place.
 
 use crate::app::program::exit::{Exit, Failure};
-use crate::model::cluster::{Advice, Observation, advise};
+use crate::model::cluster::{Advice, Observation, ToAdvice, advise};
 use crate::model::release::{Deployment, deploy_command, lasting_rollback_command};
 use crate::util::advice::dropscale;
 
 /// Refuses a release or a plain rollback that only a person who reads its plan may confirm.
 pub fn refuse(deployment: &Deployment, observation: &Observation) -> Result<(), Failure> {
     let reason = explain_second_step_back(deployment, observation)
-        .or_else(|| explain_resize_to_other_version(deployment, observation));
+        .or_else(|| explain_resize_to_other_version(deployment, observation))
+        .or_else(|| explain_return_to_retired_base(deployment, observation));
     match reason {
         Some(text) => Err(Failure::new(Exit::Refused, text)),
         None => Ok(()),
@@ -40,13 +41,34 @@ fn explain_resize_to_other_version(
         return None;
     }
 
-    Some(advise!(
+    let text = advise!(
         "this would also replace {} by a new snapshot of the base droplet, which last ran {}. \
-         Nothing was changed, because --yes does not confirm that. To change only the size, run \
-         {}. To release the base droplet's version, first run {}",
+         Nothing was changed, because --yes does not confirm that. To change only the size, run {}",
         observation.image_label(in_use.image),
         observation.image_label(of_base),
-        deploy_command(in_use.image, observation).and(format!("--size {size}")),
+        deploy_command(in_use.image, observation).and(format!("--size {size}"))
+    );
+    if observation.is_built_elsewhere() {
+        return Some(text);
+    }
+    Some(advise!(
+        "{}. To release the base droplet's version, first run {}",
+        text,
         dropscale("deploy")
+    ))
+}
+
+/// Nobody updates a retired base droplet while versions are built elsewhere, unless they mean to.
+fn explain_return_to_retired_base(
+    deployment: &Deployment,
+    observation: &Observation,
+) -> Option<Advice> {
+    observation.retired_base()?;
+    let warning = deployment.warn_of_replaced_build(observation)?;
+    Some(advise!(
+        "{}. Nothing was changed, because --yes does not confirm that. Confirm it in a terminal, \
+         or name a snapshot with {}",
+        warning.to_advice(),
+        dropscale("deploy NAME")
     ))
 }
