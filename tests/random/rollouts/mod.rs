@@ -2,12 +2,13 @@
 //! them back, and reboots or replaces droplets beside the service, all at DigitalOcean's pace.
 //!
 //! `shift` says what happens, `run` records the simulator's truth, and `checker` judges that.
-//! `failures` has the law about failing requests.
+//! `failures` has the law about failing requests, and `old_versions` the one about advice.
 
 mod breaks;
 mod checker;
 mod exceptions;
 mod failures;
+mod old_versions;
 mod random;
 mod releases;
 mod run;
@@ -15,5 +16,6 @@ mod score;
 mod series;
 mod shift;
 mod small_sites;
+mod stops;
 mod updates;
 mod verdicts;

@@ -14,14 +14,15 @@ use dropscale::cluster::{
 use dropscale::model::release::ReleaseProgress;
 use dropscale::observe::MetricSelection;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, RollingTask, Scaler};
-use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
+use dropscale::simulator::{ApiFault, Flaw, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::Replacement;
-use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
+use dropscale::worker::{ClusterSetup, Controller, Handle, ReleaseError, Setup};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::exceptions::{AFTERMATH, Check, Exception};
-use super::shift::{HANGING, Patch, Shift, Task};
+use super::old_versions::{self, Reading};
+use super::shift::{Breakdown, HANGING, Patch, Shift, Task};
 use crate::driving;
 use crate::driving::Drive;
 use crate::driving::Operate;
@@ -34,6 +35,9 @@ pub const TICK_S: u64 = 10;
 
 /// The snapshot of [`Task::BreakingRelease`].
 const BREAKING: &str = "breaking";
+
+/// The number by which the simulator knows the requests of the service.
+const SERVICE: u32 = 77;
 
 const IDLE_SHARE: f64 = 0.02;
 
@@ -105,6 +109,9 @@ pub struct Outcome {
     pub patched: Vec<u64>,
     /// The second in which the shift's late flaw has started.
     pub broken_second: Option<u64>,
+    /// The second in which the person has started a [`Task::LateRollback`]'s rollback.
+    pub rollback_second: Option<u64>,
+    pub advice: Vec<Reading>,
 }
 
 impl Outcome {
@@ -166,6 +173,7 @@ struct Stage {
     setup: ClusterSetup,
     nonces: Nonces,
     check: Option<Arc<Check>>,
+    service: Mutex<Option<Handle>>,
     is_strict: bool,
     retires_base: bool,
     patch: Patch,
@@ -184,10 +192,10 @@ pub fn run(shift: &Shift) -> Outcome {
     runtime.block_on(async {
         let stage = Stage::new(shift);
         let monitor = stage.world.with(|world| Monitor::install(world, &stage.setup));
-        let _service = shift.has_service.then(|| {
+        *stage.service.lock().unwrap() = shift.has_service.then(|| {
             let setup = Setup::new(vec![stage.setup.clone()], stage.nonces.clone());
             driving::start(
-                stage.cloud.clone(),
+                Arc::new(SimulatedCloud::clone(&stage.cloud).with_caller(SERVICE)),
                 Setup { focus: None, range: Duration::ZERO, ..setup },
             )
         });
@@ -195,6 +203,7 @@ pub fn run(shift: &Shift) -> Outcome {
             biased;
             () = stage.watch(shift) => {}
             () = stage.break_version(shift) => {}
+            () = Box::pin(stage.read_advice()), if shift.reads_advice => {}
             () = Box::pin(stage.work(shift)) => {}
         }
         let removal_seconds = stage.world.with(|world| removal_seconds(world));
@@ -229,6 +238,7 @@ impl Stage {
             world: simulation.world,
             setup: shift.setup(),
             nonces: simulation.nonces,
+            service: Mutex::default(),
             is_strict: shift.is_strict,
             retires_base: shift.retires_base,
             patch: shift.patch,
@@ -303,6 +313,19 @@ impl Stage {
         pending::<()>().await;
     }
 
+    /// Keeps what a person would be advised to do, and never returns.
+    async fn read_advice(&self) {
+        let mut controller = self.controller();
+        loop {
+            let evaluation = controller.evaluate().await.unwrap();
+            let read =
+                |world: &mut World| Reading::new(self.second(), &evaluation, &self.setup, world);
+            let reading = self.world.with(read);
+            self.outcome.lock().unwrap().advice.push(reading);
+            sleep(old_versions::INTERVAL).await;
+        }
+    }
+
     async fn work(&self, shift: &Shift) {
         sleep(shift.delay).await;
         for &task in &shift.tasks {
@@ -339,6 +362,7 @@ impl Stage {
             | Task::CostlyRelease => self.release(task).await,
             Task::ReleaseOfBase => self.release_base(false).await,
             Task::Rollback => self.roll_back().await,
+            Task::LateRollback(breakdown) => self.roll_back_late(breakdown).await,
             Task::RebootAll => self.reboot_all().await,
             Task::RollingPatch => self.roll_patch().await,
             Task::Update => self.update().await,
@@ -411,6 +435,29 @@ impl Stage {
             Some(deployment) => self.deploy(deployment).await,
             None => Ok(()),
         }
+    }
+
+    async fn roll_back_late(&self, breakdown: Breakdown) -> Result<(), ReleaseError> {
+        let trouble = format!("snapshot = '{BREAKING}'\n{}", breakdown.trouble);
+        self.world.with(|world| world.add_trouble(toml::from_str(&trouble).unwrap()));
+        sleep(Duration::from_secs(breakdown.service_s)).await;
+
+        let service = self.service.lock().unwrap().take().unwrap();
+        if !breakdown.is_killed {
+            service.stop(Duration::from_secs(30)).await;
+        }
+        self.world.with(|world| {
+            world.inject(|call| {
+                if call.caller == SERVICE { ApiFault::ConnectionLost } else { ApiFault::None }
+            });
+        });
+        drop(service);
+
+        self.say("[the service has stopped]");
+        self.outcome.lock().unwrap().rollback_second = Some(self.second());
+        let seen = self.controller().read_for_release().await.unwrap();
+        let rollback = Deployment::undo(&seen).unwrap();
+        self.deploy(rollback.with_options(breakdown.has_extra, None)).await
     }
 
     /// If scaling has taken the last place, the person follows the advice to allow one more.
@@ -489,7 +536,7 @@ impl Stage {
     }
 }
 
-fn newest_release(world: &World) -> Option<Release> {
+pub fn newest_release(world: &World) -> Option<Release> {
     let releases = world.tags().into_iter().filter_map(|(tag, _)| Release::parse("web", tag));
     releases.max_by_key(|release| release.number)
 }

@@ -30,6 +30,8 @@ pub enum Task {
     /// `detach`, and at once `deploy --retire-base`.
     Update,
     Rollback,
+    /// The version of a [`Task::BreakingRelease`] breaks, and is rolled back once the service has stopped.
+    LateRollback(Breakdown),
     RebootAll,
     /// `run --rolling` with the shift's `patch`.
     RollingPatch,
@@ -59,6 +61,18 @@ pub struct LateFlaw {
     pub trouble: &'static str,
     /// How long after the first droplet of the second batch serves the trouble starts.
     pub after_s: u64,
+}
+
+/// What happens between the end of a release and its rollback.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Breakdown {
+    /// The fields of a trouble.
+    pub trouble: &'static str,
+    /// How long the service goes on after the version has broken.
+    pub service_s: u64,
+    /// Whether the service gets no time to release its lock.
+    pub is_killed: bool,
+    pub has_extra: bool,
 }
 
 /// A change of the requests per second. A hundred keep one droplet fully busy.
@@ -126,6 +140,8 @@ pub struct Shift {
     pub is_strict: bool,
     /// Whether a base droplet with another version leaves by default, as it does with the command.
     pub retires_base: bool,
+    /// Whether the advice of `status` is read every few minutes.
+    pub reads_advice: bool,
     /// How much later than usual the first task starts.
     pub delay: Duration,
     pub tasks: Vec<Task>,
@@ -154,6 +170,7 @@ impl Shift {
             full_at: 1.0,
             is_strict: false,
             retires_base: false,
+            reads_advice: false,
             delay: Duration::ZERO,
             tasks: vec![task],
         }

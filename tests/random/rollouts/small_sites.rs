@@ -7,6 +7,7 @@ use fastrand::Rng;
 
 use super::checker::check;
 use super::exceptions::{self, Exception};
+use super::old_versions;
 use super::run::{Attempt, Outcome, TICK_S, Tick, run};
 use super::shift::{Shift, Task};
 use crate::random::seeds::{chosen_seeds, try_seeds};
@@ -27,6 +28,7 @@ fn draw(seed: u64) -> Shift {
     let mut shift = Shift::new(droplets, cpu_percent, max, Task::Release);
     shift.seed = seed;
     shift.retires_base = true;
+    shift.reads_advice = true;
     shift.tasks.extend((0..rng.usize(2..=4)).map(|_| rng.choice(TASKS).unwrap()));
     if seed % 4 == 3 {
         shift.lag = Duration::from_secs(rng.choice([1, 5, 20]).unwrap());
@@ -93,6 +95,7 @@ fn try_seed(seed: u64) -> Option<String> {
     }
     faults.extend(check_refusals(&shift, &outcome));
     faults.extend(exceptions::check(&shift, &outcome));
+    faults.extend(old_versions::check(&outcome));
     (!faults.is_empty()).then(|| format!("seed {seed}: {faults:?}\n{shift:?}\n{outcome}"))
 }
 
