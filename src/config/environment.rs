@@ -98,6 +98,11 @@ impl Environment {
             .filter(|value| !value.is_empty())
     }
 
+    /// Like [`Self::variable`], but keeps the quotes, which a line for a shell needs.
+    pub(crate) fn verbatim(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
     /// Returns true if a variable is set, but has no value.
     pub(super) fn is_empty(&self, name: &str) -> bool {
         self.variables.contains_key(name) && self.variable(name).is_none()

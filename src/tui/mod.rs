@@ -57,6 +57,7 @@ pub use feeds::live_feed::LiveRequest;
 pub use feeds::log_feed::LogRequest;
 pub use feeds::replay_feed::RecordedPast;
 pub(crate) use marks::DropletChoice;
+pub(crate) use options::find_editor;
 pub use options::{NoEditor, Options};
 pub(crate) use overlays::{RunRequest, SeriesRequest};
 pub(crate) use tab::Tab;

@@ -69,7 +69,8 @@ pub enum NoEditor {
     UnderSudo,
 }
 
-fn find_editor(variable: impl Fn(&str) -> Option<String>) -> Result<String, NoEditor> {
+/// Returns the line for the shell that starts the person's editor.
+pub(crate) fn find_editor(variable: impl Fn(&str) -> Option<String>) -> Result<String, NoEditor> {
     if variable("SUDO_USER").or_else(|| variable("SUDO_UID")).is_some() {
         return Err(NoEditor::UnderSudo);
     }

@@ -37,6 +37,7 @@ use crate::io::ssh::{ConfiguredHooks, RemoteShell};
 use crate::model::cluster::{Group, ToAdvice, advise};
 use crate::tui::{
     self, Appearance, Colors, Options, TerminalSettings, Theme, ThemeChoice, ThemeError, TuiError,
+    find_editor,
 };
 
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -387,6 +388,7 @@ pub fn detect(
     let appearance = Appearance::detect(theme, colors, &outer, variable);
     let options = Options {
         mouse: global.flags.mouse,
+        editor: find_editor(|name| environment.verbatim(name).map(str::to_owned)),
         ..Options::with_appearance(&appearance, &outer, global.ascii, variable)
     };
     Ok(Detected { options, appearance })
