@@ -1,11 +1,13 @@
 //! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the
 //! device, `screen` writes frames, `signals` receives input and signals, `input` parses keys,
-//! `question` and `answer` find out the background, and [`TerminalSession`] combines them.
+//! `question` and `answer` find out the background, `program` lends the terminal to an editor or
+//! `ssh`, and [`TerminalSession`] combines them.
 
 mod answer;
 mod clipboard;
 pub mod editor;
 mod input;
+mod program;
 mod question;
 mod screen;
 mod signals;
@@ -141,21 +143,23 @@ impl TerminalSession {
     fn run_program(
         &mut self,
         name: &str,
-        mut command: Command,
+        command: Command,
         has_failed: fn(ExitStatus) -> bool,
     ) -> io::Result<()> {
         self.suspend();
-        // The terminal stays lent for the question, because the Ctrl-C that has ended the program can
-        // reach this process later.
         self.tty.lend(|| {
-            let failure = match command.status() {
+            let failure = match program::run(command, &self.tty) {
                 Ok(status) if has_failed(status) => format!("{name} failed"),
                 Ok(_) => return Ok(()),
                 Err(error) => format!("Cannot run {name}: {error}"),
             };
-            let failure = clean(&failure);
-            writeln!(io::stdout(), "\n{failure}. Press Enter to return to dropscale.")?;
-            io::stdin().read_line(&mut String::new()).map(drop)
+            if self.tty.foreground.is_ending() {
+                return Ok(());
+            }
+            let question =
+                format!("\r\n{}. Press Enter to return to dropscale.\r\n", clean(&failure));
+            self.tty.write_frame(question.as_bytes())?;
+            self.tty.wait_for_enter()
         })?;
         self.resume()
     }

@@ -65,8 +65,9 @@ pub fn watch_signals(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> 
 async fn forward_signals(mut signals: TerminalSignals, tty: &Tty, control: &Sender<Control>) {
     loop {
         let request = signals.next().await;
-        if request == Control::Stop(Signal::INT.as_raw()) && tty.is_lent() {
-            // Ctrl-C is meant for the program that uses the terminal.
+        let is_of_key = [Control::Stop(Signal::INT.as_raw()), Control::Suspend].contains(&request);
+        if is_of_key && tty.is_lent() {
+            // Ctrl-C and Ctrl-Z are meant for the other program, even before it has started.
             continue;
         }
         // Dragging a window must not fill the channel. A queued request redraws the screen, too.
@@ -78,6 +79,7 @@ async fn forward_signals(mut signals: TerminalSignals, tty: &Tty, control: &Send
         // The channel is only full if the event loop is stuck.
         let _ = control.try_send(request);
         if let Control::Stop(number) = request {
+            tty.foreground.end();
             tokio::time::sleep(GRACE_PERIOD).await;
             tty.abandon();
             process::exit(exit_code(number).into());
@@ -90,6 +92,7 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("hangup".to_owned()).spawn(move || {
         Tty::wait_for_hangup();
         let _ = control.try_send(Control::Hangup);
+        tty.foreground.end();
         thread::sleep(GRACE_PERIOD);
         tty.abandon();
         process::exit(HANGUP.into());
@@ -102,7 +105,7 @@ pub fn read_input(tty: Arc<Tty>, input: Sender<Input>, control: Sender<Control>)
     thread::Builder::new().name("input".to_owned()).spawn(move || {
         let mut filter = AnswerFilter::default();
         let mut parser = InputParser::default();
-        while let Ok(bytes) = Tty::read(filter.timeout().or(parser.timeout()).unwrap_or(INPUT_POLL))
+        while let Ok(bytes) = tty.read(filter.timeout().or(parser.timeout()).unwrap_or(INPUT_POLL))
         {
             let at = Instant::now();
             let mut events = Vec::new();
@@ -122,7 +125,6 @@ pub fn read_input(tty: Arc<Tty>, input: Sender<Input>, control: Sender<Control>)
             if has_ended && tty.question.expectation() == Expectation::None {
                 return;
             }
-            tty.wait_for_input();
         }
         tty.question.close();
         let _ = control.try_send(Control::Hangup);

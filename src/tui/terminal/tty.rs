@@ -6,7 +6,6 @@ use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
 
 use nix::sys::select::{FdSet, select};
@@ -19,6 +18,7 @@ use rustix::stdio::{stdin, stdout};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 
 use super::TuiError;
+use super::program::Foreground;
 use super::question::OpenQuestion;
 
 /// Switches to the alternate screen and clears it, because some terminals have only one.
@@ -48,14 +48,18 @@ pub struct Tty {
     original: Termios,
     mouse: bool,
     entered: AtomicBool,
-    /// Held while another program reads the input.
+    is_raw: AtomicBool,
+    /// Held by whoever reads the input, which can be another program.
     input: Mutex<()>,
     lent: AtomicBool,
+    pub foreground: Foreground,
     pub question: OpenQuestion,
 }
 
-/// How long the thread that reads the input may take to notice that another program wants to.
+/// How long a wait for input may take to notice that it is no longer needed.
 pub const INPUT_POLL: Duration = Duration::from_millis(200);
+
+const CTRL_C: u8 = 0x03;
 
 impl Tty {
     /// Checks that there is a terminal and saves its modes. Changes nothing.
@@ -72,8 +76,10 @@ impl Tty {
             original,
             mouse,
             entered: AtomicBool::new(false),
+            is_raw: AtomicBool::new(false),
             input: Mutex::default(),
             lent: AtomicBool::new(false),
+            foreground: Foreground::default(),
             question: OpenQuestion::default(),
         })
     }
@@ -86,8 +92,6 @@ impl Tty {
     /// Lets another program use the terminal, which must have been left before.
     pub fn lend<T>(&self, run: impl FnOnce() -> T) -> T {
         let _guard = self.input.lock().unwrap_or_else(PoisonError::into_inner);
-        // Until then, the thread that reads the input may be waiting for a key.
-        thread::sleep(INPUT_POLL);
         self.lent.store(true, Ordering::SeqCst);
         let result = run();
         self.lent.store(false, Ordering::SeqCst);
@@ -99,18 +103,38 @@ impl Tty {
         self.lent.load(Ordering::SeqCst)
     }
 
-    /// Waits while another program uses the terminal.
-    pub fn wait_for_input(&self) {
-        drop(self.input.lock().unwrap_or_else(PoisonError::into_inner));
+    /// Waits for Enter or Ctrl-C, or until dropscale has to exit. The terminal must be lent, and in
+    /// raw mode.
+    pub fn wait_for_enter(&self) -> io::Result<()> {
+        while !self.foreground.is_ending() {
+            let keys = Self::read_within(INPUT_POLL)?;
+            if keys.iter().any(|key| matches!(*key, b'\r' | b'\n' | CTRL_C)) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets every key arrive at once, and none of them send a signal.
+    pub fn make_raw(&self) -> io::Result<()> {
+        self.is_raw.store(true, Ordering::SeqCst);
+        let mut raw = self.original.clone();
+        raw.make_raw();
+        Ok(tcsetattr(stdin(), OptionalActions::Now, &raw)?)
+    }
+
+    fn restore_modes(&self) {
+        if self.is_raw.load(Ordering::SeqCst) {
+            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
+            self.is_raw.store(false, Ordering::SeqCst);
+        }
     }
 
     /// Switches to the alternate screen. If it is already in use, only the modes are set again:
     /// they may have changed while the process was stopped.
     pub fn enter(&self) -> io::Result<()> {
         let was_entered = self.entered.swap(true, Ordering::SeqCst);
-        let mut raw = self.original.clone();
-        raw.make_raw();
-        tcsetattr(stdin(), OptionalActions::Now, &raw)?;
+        self.make_raw()?;
         if !was_entered {
             self.write_frame(ENTER)?;
         }
@@ -127,7 +151,7 @@ impl Tty {
         if self.is_entered() {
             self.question.wait_for_answer();
             let _ = self.write_frame(&self.restore_sequences());
-            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
+            self.restore_modes();
             // The flag is cleared last, so that `abandon` still restores a terminal that blocks here.
             self.entered.store(false, Ordering::SeqCst);
         }
@@ -135,8 +159,8 @@ impl Tty {
 
     /// Like [`Self::leave`], but never waits for a terminal that does not read.
     pub fn abandon(&self) {
+        self.restore_modes();
         if self.is_entered() {
-            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
             let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or(0);
             // Other programs share the standard streams, so only a new handle may be non-blocking.
             if let Ok(mut tty) = OpenOptions::new().write(true).custom_flags(flags).open("/dev/tty")
@@ -147,7 +171,17 @@ impl Tty {
     }
 
     /// Returns the input that arrives within this time. An error means that the terminal is gone.
-    pub fn read(timeout: Duration) -> io::Result<Vec<u8>> {
+    /// While the terminal is lent, this waits, because a read would take the other program's keys or
+    /// stop this process.
+    pub fn read(&self, timeout: Duration) -> io::Result<Vec<u8>> {
+        if !Self::wait_until_readable(timeout)? {
+            return Ok(Vec::new());
+        }
+        let _guard = self.input.lock().unwrap_or_else(PoisonError::into_inner);
+        Self::read_within(Duration::ZERO)
+    }
+
+    fn read_within(timeout: Duration) -> io::Result<Vec<u8>> {
         if !Self::wait_until_readable(timeout)? {
             return Ok(Vec::new());
         }

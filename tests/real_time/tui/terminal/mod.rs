@@ -1,6 +1,6 @@
 //! The terminal interface in a real pseudo-terminal, which `pty` provides. `session` tests the
 //! start, the end and the keys, `frames` what is written, and `mouse` the mouse, all with the fake
-//! worker in `actor`. `background`, `demo` and `cloud` run the real program.
+//! worker in `actor`. `background`, `demo`, `cloud` and `programs` run the real program.
 
 mod actor;
 mod background;
@@ -8,5 +8,6 @@ mod cloud;
 mod demo;
 mod frames;
 mod mouse;
+mod programs;
 pub mod pty;
 mod session;
