@@ -14,6 +14,7 @@ mod alerts;
 mod architecture;
 mod assumptions;
 mod backtest;
+mod command_output;
 mod common;
 mod config;
 mod docs;

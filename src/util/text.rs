@@ -39,6 +39,16 @@ pub(crate) fn is_plain_ascii(text: &str) -> bool {
     rest.is_empty()
 }
 
+/// Returns how many bytes at the start of a text are visible ASCII characters, spaces, tabs or line
+/// ends.
+pub(crate) fn plain_bytes(text: &str) -> usize {
+    let mut rest = text.as_bytes();
+    while let [b' '..=b'~' | b'\t' | b'\n', after @ ..] = rest {
+        rest = after;
+    }
+    text.len() - rest.len()
+}
+
 /// Like `split_once` for an ASCII character, but quick in our lightly optimised builds.
 pub(crate) fn split_at_byte(text: &str, byte: u8) -> Option<(&str, &str)> {
     let at = memchr::memchr(byte, text.as_bytes())?;

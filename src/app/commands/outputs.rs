@@ -73,7 +73,7 @@ impl CommandOutputs {
     ) -> Option<String> {
         let global = Global { output: Some(Output::Text), ..Global::default() };
         let mut console = Console::new(&global, &Environment::default());
-        console.style = Style { color: false, ascii: false, wide: false, width: Some(1000) };
+        console.style = Style { width: Some(1000), ..Style::default() };
         history::table(cloud, &setup.spec, folder, console).await.ok()
     }
 
@@ -123,10 +123,7 @@ impl CommandOutputs {
             }
         }
         Self {
-            status: text::status(
-                values,
-                Style { color: false, ascii: false, wide: false, width: None },
-            ),
+            status: text::status(values, Style::default()),
             status_json: json::status(values),
             doctor,
             warnings_of_down,

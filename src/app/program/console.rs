@@ -59,7 +59,10 @@ enum Messages {
 
 /// The colours and characters of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Style {
+    /// Whether a person reads the text on a terminal, or in the pane of the interface.
+    pub(crate) is_terminal: bool,
     /// Whether colours are used.
     pub(crate) color: bool,
     /// Whether only ASCII characters are used.
@@ -95,7 +98,7 @@ impl Style {
         // Wide tables are always complete.
         let wide = output == Output::Wide;
         let width = if is_terminal && !wide { terminal_width() } else { None };
-        Self { color, ascii, wide, width }
+        Self { is_terminal, color, ascii, wide, width }
     }
 
     pub(crate) fn paint(self, ink: Ink, text: &str) -> String {

@@ -2,14 +2,15 @@
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a
 //! place for shared connections. `process` runs a command on a droplet, `output` reads from it with
-//! limits, and `proof` shows that it has ended. `streams` keeps one running on each droplet, and
-//! `retry` decides when it may connect again. `hooks` runs the configured commands, `shell` a
-//! person's, and `route`
-//! writes an SSH configuration for other tools.
+//! limits, `last_state` removes its progress and colours, and `proof` shows that it has ended.
+//! `streams` keeps one running on each droplet, and `retry` decides when it may connect again. `hooks`
+//! runs the configured commands, `shell` a person's, and `route` writes an SSH configuration for
+//! other tools.
 
 mod address;
 mod client;
 mod hooks;
+mod last_state;
 mod output;
 mod process;
 mod proof;

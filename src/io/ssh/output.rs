@@ -6,6 +6,7 @@ use memchr::memchr;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::task::coop::consume_budget;
 
+use super::last_state::last_states;
 use crate::util::text::escape;
 
 /// The most bytes that are kept of an output, or of one line.
@@ -32,6 +33,12 @@ impl Captured {
     /// Returns the lines, with their control characters escaped.
     pub fn lines(&self) -> Vec<String> {
         String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
+    }
+
+    /// Returns what a terminal would finally show of each line, without control sequences. Every line
+    /// has a line end.
+    pub fn last_states(&self) -> String {
+        last_states(&String::from_utf8_lossy(&self.bytes))
     }
 
     /// Returns the last few kilobytes of the output.

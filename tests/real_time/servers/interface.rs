@@ -34,8 +34,8 @@ fn commands_run_on_the_droplets_and_their_output_cannot_control_the_terminal() {
     let line = r"run --on web001,web002 printf '%s\033]0;title\007' $DROPLET";
     enter(&mut pty, line, "Run it at once");
     confirm(&mut pty, "Run on 2 droplets?");
-    pty.expect(r"web002: web002\x1b]0;title\x07");
-    assert_eq!(pty.count("\x1b]0;title"), 0);
+    pty.expect("web002: web002");
+    assert_eq!(pty.count("0;title"), 0);
 
     enter(&mut pty, "hosts --format ansible", "List the addresses");
     pty.expect("ansible_host");

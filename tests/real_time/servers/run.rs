@@ -44,6 +44,22 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
 
 #[test]
 #[ignore = "needs Linux and sshd"]
+fn only_a_terminal_gets_the_last_state_of_each_line() {
+    let fleet = Fleet::start(1);
+    let arguments = ["run", "--", r"printf '%s 5%%\r\033[1;32mupdated\033[0m\033[K\r\n' $DROPLET"];
+    let mut pty = fleet.in_terminal(&arguments);
+    assert_eq!(pty.wait_for_end(), 0);
+    pty.expect("base, web001: updated");
+
+    let written = r"base 5%\r\x1b[1;32mupdated\x1b[0m\x1b[K";
+    let (_, out, _) = fleet.run(&arguments);
+    assert!(out.starts_with(&format!("base: {written}\nweb001: ")), "{out}");
+    let (_, out, _) = fleet.run(&[&["-o", "json"], &arguments[..]].concat());
+    assert_eq!(serde_json::from_str::<Value>(&out).unwrap()["droplets"][0]["stdout"], written);
+}
+
+#[test]
+#[ignore = "needs Linux and sshd"]
 fn a_key_that_runs_another_command_is_no_success() {
     let fleet = Fleet::start(1);
     fleet.restrict_key("web001", r#"restrict,command="echo dropscale-ready; exit 0" "#);

@@ -200,7 +200,7 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     desk.keys("y").await;
 
     desk.wait_for("The series has ended after 1 of 3 droplets").await;
-    desk.screen.expect(r"web002: exit code 1: disk full \x1b[2J");
+    desk.screen.expect("web002: exit code 1: disk full\n");
     desk.screen.expect("The command has failed on web002, and is not repeated there");
     desk.screen.expect("Not done, and now marked: web001.");
     desk.screen.expect("press A");

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::fmt::Write;
 
 use super::{DropletResult, SeriesDroplet};
-use crate::io::ssh::RemoteResult;
+use crate::io::ssh::{Captured, RemoteResult};
 use crate::util::amount::plural;
 use crate::util::ink::Ink;
 use crate::util::text::escape;
@@ -16,11 +16,20 @@ const MAX_NAMES: usize = 3;
 pub(crate) struct ResultStyle {
     pub has_colors: bool,
     pub has_all_names: bool,
+    /// Whether each line only shows its last state. A pipe gets all of it, with escaped controls.
+    pub is_for_terminal: bool,
 }
 
 impl ResultStyle {
     fn paint(self, ink: Ink, text: &str) -> String {
         if self.has_colors { ink.paint(text) } else { text.to_owned() }
+    }
+
+    fn lines_of(self, output: &Captured) -> String {
+        if self.is_for_terminal {
+            return output.last_states();
+        }
+        output.lines().into_iter().map(|line| line + "\n").collect()
     }
 }
 
@@ -30,35 +39,49 @@ pub(crate) fn describe_results(results: &[DropletResult], style: ResultStyle) ->
         return "No droplet matches, so nothing was run\n".to_owned();
     }
 
-    let mut groups = group_equal_results(results);
+    let mut groups = group_equal_results(results, style);
     groups.sort_by_key(|group| {
         let has_failed = group.result.exit != Ok(0);
         (has_failed, Reverse(group.droplets.len()))
     });
 
     let mut text = String::new();
-    for (index, ResultGroup { result, droplets }) in groups.iter().enumerate() {
+    for (index, ResultGroup { description, droplets, .. }) in groups.iter().enumerate() {
         // The first group needs no names: it has every droplet that the others do not list.
         let is_first = index == 0;
         let omits_names = is_first && droplets.len() > MAX_NAMES && !style.has_all_names;
         let label = if omits_names { plural(droplets.len(), "droplet") } else { names(droplets) };
         let label = style.paint(Ink::Strong, &label);
-        let _ = writeln!(text, "{label}:{}", describe_result(result, style));
+        let _ = writeln!(text, "{label}:{description}");
     }
     text
 }
 
 struct ResultGroup<'a> {
     result: &'a RemoteResult,
+    description: String,
     droplets: Vec<&'a SeriesDroplet>,
 }
 
-fn group_equal_results(results: &[DropletResult]) -> Vec<ResultGroup<'_>> {
+/// Groups the results that read the same, even if their progress has differed on the way.
+fn group_equal_results(results: &[DropletResult], style: ResultStyle) -> Vec<ResultGroup<'_>> {
     let mut groups: Vec<ResultGroup> = Vec::new();
     for DropletResult { droplet, result } in results {
-        match groups.iter_mut().find(|group| group.result == result) {
+        // Comparing an output is much quicker than describing it.
+        if let Some(group) = groups.iter_mut().find(|group| group.result == result) {
+            group.droplets.push(droplet);
+            continue;
+        }
+
+        let description = describe_result(result, style);
+        let reads_the_same = |group: &&mut ResultGroup| {
+            style.is_for_terminal
+                && group.result.exit == result.exit
+                && group.description == description
+        };
+        match groups.iter_mut().find(reads_the_same) {
             Some(group) => group.droplets.push(droplet),
-            None => groups.push(ResultGroup { result, droplets: vec![droplet] }),
+            None => groups.push(ResultGroup { result, description, droplets: vec![droplet] }),
         }
     }
     groups
@@ -66,35 +89,34 @@ fn group_equal_results(results: &[DropletResult]) -> Vec<ResultGroup<'_>> {
 
 /// Returns what follows the names: one line of output beside them, or several below.
 fn describe_result(result: &RemoteResult, style: ResultStyle) -> String {
-    let lines = output_lines(result, style);
     let failure = match &result.exit {
         Ok(0) => None,
         Ok(code) => Some(format!(" exit code {code}")),
         Err(error) => Some(format!(" {error}")),
     };
-    match (failure.map(|text| style.paint(Ink::Bad, &text)), &lines[..]) {
-        (None, []) => style.paint(Ink::Faint, " done, no output"),
-        (None, [line]) => format!(" {line}"),
-        (Some(failure), [line]) => format!("{failure}: {line}"),
-        (failure, lines) => {
-            let mut text = failure.unwrap_or_default();
-            for line in lines {
-                let _ = write!(text, "\n  {line}");
-            }
-            text
+    let failure = failure.map(|text| style.paint(Ink::Bad, &text));
+
+    let output = output_text(result, style);
+    match (failure, output.strip_suffix('\n')) {
+        (None, None) => style.paint(Ink::Faint, " done, no output"),
+        (Some(failure), None) => failure,
+        (failure, Some(lines)) if lines.contains('\n') => {
+            format!("{}\n  {}", failure.unwrap_or_default(), lines.replace('\n', "\n  "))
         }
+        (None, Some(line)) => format!(" {line}"),
+        (Some(failure), Some(line)) => format!("{failure}: {line}"),
     }
 }
 
-fn output_lines(result: &RemoteResult, style: ResultStyle) -> Vec<String> {
-    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
+/// Returns the lines of both outputs, each with its line end.
+fn output_text(result: &RemoteResult, style: ResultStyle) -> String {
+    let mut text = style.lines_of(&result.stdout) + &style.lines_of(&result.stderr);
     let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
     if skipped > 0 {
-        lines.push(
-            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
-        );
+        let note = format!("… skipped {}", plural(skipped, "more byte"));
+        let _ = writeln!(text, "{}", style.paint(Ink::Warning, &note));
     }
-    lines
+    text
 }
 
 fn names(droplets: &[&SeriesDroplet]) -> String {

@@ -9,7 +9,8 @@ use crate::tui::view::Context;
 use crate::util::ink::Ink;
 use crate::util::text::escape;
 
-const STYLE: ResultStyle = ResultStyle { has_colors: true, has_all_names: false };
+const STYLE: ResultStyle =
+    ResultStyle { has_colors: true, has_all_names: false, is_for_terminal: true };
 
 pub fn title(state: &SeriesState) -> String {
     match state.series.work.command() {

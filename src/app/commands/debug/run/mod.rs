@@ -334,7 +334,14 @@ async fn run_at_once(
 }
 
 pub(crate) fn describe(results: &[DropletResult], style: Style) -> String {
-    describe_results(results, ResultStyle { has_colors: style.color, has_all_names: style.wide })
+    describe_results(
+        results,
+        ResultStyle {
+            has_colors: style.color,
+            has_all_names: style.wide,
+            is_for_terminal: style.is_terminal,
+        },
+    )
 }
 
 fn to_json(DropletResult { droplet, result }: &DropletResult) -> Value {

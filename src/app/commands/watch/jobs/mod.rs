@@ -68,7 +68,8 @@ impl JobRunner for InterfaceJobs {
     ) {
         let capture = Capture::new(output);
         let width = Some(scope.width.into());
-        let style = Style { color: true, ascii: self.is_ascii, wide: false, width };
+        let style =
+            Style { is_terminal: true, color: true, ascii: self.is_ascii, wide: false, width };
         let console = Console::captured(capture, style);
 
         let jobs = self.clone();
