@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use super::printer::Stream;
-use crate::util::text::is_safe;
+use crate::util::text::{is_safe, plain_bytes};
 
 /// Escapes control and invisible characters, except for tabs and line ends.
 pub fn escape_controls(text: &str) -> String {
@@ -14,22 +14,24 @@ pub fn escape_controls(text: &str) -> String {
 /// Like [`escape_controls`], but keeps these escape sequences.
 pub fn escape_except(text: &str, sequences: &[&str]) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for (position, character) in text.char_indices() {
-        let rest = &text[position..];
+    let mut rest = text;
+    loop {
+        let (plain, after) = rest.split_at(plain_bytes(rest));
+        escaped.push_str(plain);
+        let Some(character) = after.chars().next() else { return escaped };
+        rest = &after[character.len_utf8()..];
+
         let is_kept = is_safe(character)
-            || matches!(character, '\t' | '\n')
-            || rest.starts_with("\r\n")
-            || sequences.iter().any(|sequence| rest.starts_with(sequence));
+            || after.starts_with("\r\n")
+            || sequences.iter().any(|sequence| after.starts_with(sequence));
         if is_kept {
             escaped.push(character);
             continue;
         }
-
         for unit in character.encode_utf16(&mut [0; 2]) {
             let _ = write!(escaped, "\\u{unit:04x}");
         }
     }
-    escaped
 }
 
 /// Prints a line to standard error where there is no console. Nothing can be done if that fails.

@@ -244,7 +244,8 @@ fn split_long(word: &str, width: usize) -> Vec<String> {
     let mut parts = Vec::new();
     let mut part = String::new();
     for c in word.chars() {
-        if part.width() >= width {
+        // Measuring is slow, and no text has more columns than bytes.
+        if part.len() >= width && part.width() >= width {
             parts.push(std::mem::take(&mut part));
         }
         part.push(c);

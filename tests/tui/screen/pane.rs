@@ -46,6 +46,72 @@ fn the_pane_shows_progress_scrolls_copies_and_saves() {
     assert!(name.starts_with("dropscale-web-doctor-") && *text == plain, "{name}");
 }
 
+/// Returns the rows of the pane below this heading, without the scrollbar.
+fn rows_below(screen: &Screen, heading: &str) -> Vec<String> {
+    let text = screen.text();
+    let mut rows: Vec<&str> = text.lines().skip_while(|row| !row.contains(heading)).collect();
+    // The last row has the keys.
+    rows.pop();
+    rows.iter().skip(1).map(|row| row.replace('┃', "").trim().to_owned()).collect()
+}
+
+#[test]
+fn scrolling_shows_every_word_once_in_both_directions() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    for _ in 0..3 {
+        let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
+        start(&mut screen, ":cost");
+        let words: Vec<String> = (0..1400).map(|number| format!("é{number}")).collect();
+        let mut text = String::new();
+        for (index, word) in words.iter().enumerate() {
+            // The first words are one line, which is too long to wrap at once.
+            let ends_line = index > 900 && rng.usize(..15) == 0;
+            text.extend(["\x1b[1m", word, "\x1b[0m", if ends_line { "\n" } else { " " }]);
+        }
+        show(&mut screen, &text, Some(JobEnd::Done));
+
+        for (key, is_upwards) in [(KeyCode::PageDown, false), (KeyCode::PageUp, true)] {
+            let mut seen: Vec<String> = Vec::new();
+            loop {
+                let mut rows = rows_below(&screen, "cost ─");
+                if is_upwards {
+                    rows.reverse();
+                }
+                // The last page overlaps the previous one.
+                rows.retain(|row| !row.is_empty() && !seen.contains(row));
+                if rows.is_empty() {
+                    break;
+                }
+                seen.extend(rows);
+                screen.press(key);
+            }
+            if is_upwards {
+                seen.reverse();
+            }
+            assert_eq!(seen.join(" "), words.join(" "));
+        }
+    }
+}
+
+#[test]
+fn a_flood_of_lines_keeps_its_colour_and_its_end() {
+    let mut screen = Screen::new(Fixture::new(3));
+    start(&mut screen, ":cost");
+    let flood = "y\n".repeat(500_000);
+    show(&mut screen, &format!("\x1b[31m{flood}§\x1b[0m\n¶\n"), Some(JobEnd::Done));
+    screen.keys("G");
+    screen.expect("-500002 of 500002");
+    let color =
+        |symbol| screen.buffer().content.iter().find(|it| it.symbol() == symbol).unwrap().fg;
+    assert_ne!(color("§"), color("¶"));
+
+    screen.press(KeyCode::Up);
+    screen.expect("-500001 of 500002");
+    screen.resize(80, 24);
+    screen.keys("G");
+    screen.expect("¶");
+}
+
 #[test]
 fn a_job_goes_on_behind_other_tabs_and_can_be_shown_again() {
     let mut screen = Screen::new(Fixture::new(3));

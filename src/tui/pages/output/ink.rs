@@ -1,76 +1,101 @@
 //! Reads the colours of a command's text. Nothing else in it gets to control the terminal.
 
+use std::ops::Range;
+use std::sync::Arc;
+
+use memchr::memchr_iter;
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
 use strum::VariantArray;
 
 use crate::tui::Theme;
 use crate::util::ink::{END_OF_INK, Ink};
-use crate::util::text::escape;
+use crate::util::text::{escape, plain_bytes};
 
 /// The spaces in place of a tab, which has no width in a cell.
 const TAB: &str = "    ";
 
-enum Piece<'a> {
-    Text(&'a str),
-    Start(Ink),
-    End,
+/// The code that starts one of our colours, or ends all of them.
+struct Code {
+    bytes: Range<usize>,
+    ink: Option<Ink>,
 }
 
-/// Splits a text at the codes of our colours.
-fn pieces(text: &str) -> Vec<Piece<'_>> {
-    let mut pieces = Vec::new();
-    let mut start = 0;
-    for (at, _) in text.match_indices('\x1b') {
+fn find_codes(text: &str) -> Vec<Code> {
+    let mut codes = Vec::new();
+    for at in memchr_iter(0x1b, text.as_bytes()) {
         let rest = &text[at..];
-        let (piece, code) =
-            match Ink::VARIANTS.iter().copied().find(|ink| rest.starts_with(ink.code())) {
-                Some(ink) => (Piece::Start(ink), ink.code()),
-                None if rest.starts_with(END_OF_INK) => (Piece::End, END_OF_INK),
-                None => continue,
-            };
-        pieces.extend([Piece::Text(&text[start..at]), piece]);
-        start = at + code.len();
+        let ink = Ink::VARIANTS.iter().copied().find(|ink| rest.starts_with(ink.code()));
+        let code = ink.map_or(END_OF_INK, Ink::code);
+        if rest.starts_with(code) {
+            codes.push(Code { bytes: at..at + code.len(), ink });
+        }
     }
-    pieces.push(Piece::Text(&text[start..]));
-    pieces
+    codes
 }
 
-pub fn lines(text: &str, theme: &Theme) -> Vec<Line<'static>> {
-    let mut style = Style::new();
-    let mut lines = Vec::new();
-    for text in text.lines() {
-        let mut line = Line::default();
-        for piece in pieces(text) {
-            match piece {
-                Piece::Text("") => {}
-                Piece::Text(text) => {
-                    line.push_span(Span::styled(escape(text).replace('\t', TAB), style));
-                }
-                Piece::Start(ink) => style = style.patch(style_of(ink, theme)),
-                Piece::End => style = Style::new(),
-            }
-        }
-        lines.push(line);
+/// A text whose colours can last for many lines.
+#[derive(Default)]
+pub struct InkedText {
+    text: Arc<String>,
+    codes: Vec<Code>,
+}
+
+impl InkedText {
+    pub fn new(text: Arc<String>) -> Self {
+        Self { codes: find_codes(&text), text }
     }
-    lines
+
+    pub fn len(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Returns the line at these bytes, which must not split a code.
+    pub fn line(&self, bytes: Range<usize>, theme: &Theme) -> Line<'static> {
+        let content = self.text[bytes.clone()].lines().next().unwrap_or_default();
+        let end = bytes.start + content.len();
+        let (earlier, later) =
+            self.codes.split_at(self.codes.partition_point(|code| code.bytes.start < bytes.start));
+        let still_open = earlier.iter().rev().map_while(|code| code.ink);
+        let mut style = still_open.fold(Style::new(), |top, ink| style_of(ink, theme).patch(top));
+
+        let mut line = Line::default();
+        let mut push = |text: &str, style: Style| {
+            if !text.is_empty() {
+                line.push_span(Span::styled(escape(text).replace('\t', TAB), style));
+            }
+        };
+        let mut start = bytes.start;
+        for code in later.iter().take_while(|code| code.bytes.end <= end) {
+            push(&self.text[start..code.bytes.start], style);
+            style = code.ink.map_or(Style::new(), |ink| style.patch(style_of(ink, theme)));
+            start = code.bytes.end;
+        }
+        push(&self.text[start..end], style);
+        line
+    }
 }
 
 /// Returns the text without its colours, for the clipboard or a file.
 pub fn plain(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
-    for line in text.split_inclusive('\n') {
-        let content = line.strip_suffix('\n');
-        for piece in pieces(content.unwrap_or(line)) {
-            if let Piece::Text(text) = piece {
-                plain.push_str(&escape(text));
-            }
-        }
-        if content.is_some() {
-            plain.push('\n');
-        }
+    let mut start = 0;
+    for code in find_codes(text) {
+        push_escaped(&mut plain, &text[start..code.bytes.start]);
+        start = code.bytes.end;
     }
+    push_escaped(&mut plain, &text[start..]);
     plain
+}
+
+fn push_escaped(plain: &mut String, mut text: &str) {
+    while !text.is_empty() {
+        let (harmless, rest) = text.split_at(plain_bytes(text));
+        let (other, rest) = rest.split_at(rest.find('\n').unwrap_or(rest.len()));
+        plain.push_str(harmless);
+        plain.push_str(&escape(other));
+        text = rest;
+    }
 }
 
 fn style_of(ink: Ink, theme: &Theme) -> Style {
@@ -88,6 +113,17 @@ fn style_of(ink: Ink, theme: &Theme) -> Style {
 mod tests {
     use super::*;
     use crate::util::text::is_safe;
+
+    fn lines(text: &str, theme: &Theme) -> Vec<Line<'static>> {
+        let inked = InkedText::new(Arc::new(text.to_owned()));
+        let mut lines = Vec::new();
+        let mut start = 0;
+        for line in text.split_inclusive('\n') {
+            lines.push(inked.line(start..start + line.len(), theme));
+            start += line.len();
+        }
+        lines
+    }
 
     #[test]
     fn colours_nest_and_end_together() {

@@ -1,6 +1,7 @@
 //! The pane with the text of a command, or with the result of a series.
 
 mod ink;
+mod rows;
 mod series;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
+use self::rows::{IndexedText, Position, Rows};
 use crate::config::keymap::KeyAction;
 use crate::model::cluster::format_duration;
 use crate::tui::format::fit;
@@ -29,27 +31,27 @@ pub enum OutputSource {
     Series,
 }
 
-/// Differs whenever the rows do.
+/// Differs whenever the text does.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Version {
     number: u64,
     /// Grows with the text.
     progress: usize,
-    width: u16,
 }
 
 pub struct OutputPage {
     source: OutputSource,
-    /// The wrapped text. Wrapping thousands of lines takes too long for each key.
-    rows: Vec<Line<'static>>,
+    shown: IndexedText,
     version: Option<Version>,
-    first_row: usize,
+    top: Position,
+    width: u16,
     height: usize,
 }
 
 impl OutputPage {
     pub fn new(source: OutputSource) -> Self {
-        Self { source, rows: Vec::new(), version: None, first_row: 0, height: 0 }
+        let (shown, top) = (IndexedText::default(), Position::default());
+        Self { source, shown, version: None, top, width: 0, height: 0 }
     }
 
     pub fn text_width(screen_width: u16) -> u16 {
@@ -74,7 +76,7 @@ impl OutputPage {
         }
     }
 
-    fn current_version(&self, width: u16, context: &Context) -> Option<Version> {
+    fn current_version(&self, context: &Context) -> Option<Version> {
         let (number, progress) = match self.source {
             OutputSource::Job => context.job.map(|it| (it.number, it.output.text.len()))?,
             OutputSource::Series => {
@@ -83,7 +85,7 @@ impl OutputPage {
                 (state.number, passed + usize::from(state.end.is_some()))
             }
         };
-        Some(Version { number, progress, width })
+        Some(Version { number, progress })
     }
 
     fn runs_job(&self, context: &Context) -> bool {
@@ -127,14 +129,15 @@ impl OutputPage {
         rest
     }
 
-    fn scroll(&mut self, action: KeyAction) -> Option<()> {
-        self.first_row = match action {
-            KeyAction::Up => self.first_row.saturating_sub(1),
-            KeyAction::Down => self.first_row + 1,
-            KeyAction::PageUp => self.first_row.saturating_sub(self.height),
-            KeyAction::PageDown => self.first_row + self.height,
-            KeyAction::First => 0,
-            KeyAction::Last => self.rows.len(),
+    fn scroll(&mut self, action: KeyAction, context: &Context) -> Option<()> {
+        let rows = Rows { text: &self.shown, width: self.width, theme: context.theme() };
+        self.top = match action {
+            KeyAction::Up => rows.above(self.top, 1),
+            KeyAction::Down => rows.below(self.top, 1),
+            KeyAction::PageUp => rows.above(self.top, self.height),
+            KeyAction::PageDown => rows.below(self.top, self.height),
+            KeyAction::First => Position::default(),
+            KeyAction::Last => rows.above(self.shown.end(), self.height),
             _ => return None,
         };
         Some(())
@@ -178,7 +181,7 @@ impl View for OutputPage {
                 let name = title.split(' ').next().unwrap_or_default().to_lowercase();
                 Some(vec![Effect::overlay(choose_text_export(context, &name, text))])
             }
-            _ => self.scroll(action).map(|()| Vec::new()),
+            _ => self.scroll(action, context).map(|()| Vec::new()),
         }
     }
 
@@ -190,10 +193,9 @@ impl View for OutputPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let area = self.draw_afterword(frame, indented(area), context);
-        let version = self.current_version(area.width, context);
+        let version = self.current_version(context);
         if version != self.version {
-            let lines = ink::lines(&self.text(context), theme);
-            self.rows = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
+            self.shown = IndexedText::new(self.text(context));
             self.version = version;
         }
 
@@ -203,19 +205,29 @@ impl View for OutputPage {
         let state = self.state(context);
         // The state follows the text, and keeps its row when that fills the pane.
         self.height = usize::from(inner.height).saturating_sub(usize::from(state.is_some()));
-        self.first_row = self.first_row.min(self.rows.len().saturating_sub(self.height));
-        let visible = self.first_row..self.rows.len().min(self.first_row + self.height);
-        if self.rows.len() > self.height {
-            let position = format!("{}-{} of {}", visible.start + 1, visible.end, self.rows.len());
+        self.width = area.width;
+        let rows = Rows { text: &self.shown, width: self.width, theme };
+        let (mut visible, mut bottom) = rows.starting_at(self.top, self.height);
+        if visible.len() < self.height {
+            self.top = rows.above(self.shown.end(), self.height);
+            (visible, bottom) = rows.starting_at(self.top, self.height);
+        }
+
+        let line_count = self.shown.line_count();
+        if self.top > Position::default() || bottom < self.shown.end() {
+            let position =
+                format!("{}-{} of {line_count}", self.top.line + 1, bottom.started_lines());
             block = block.title(note(Span::styled(position, theme.label)));
         }
         frame.render_widget(block, area);
 
         let state = state.map(|text| Line::styled(text, theme.capacity));
-        for (line, row) in self.rows[visible].iter().chain(&state).zip(inner.rows()) {
+        for (line, row) in visible.iter().chain(&state).zip(inner.rows()) {
             frame.render_widget(line, row);
         }
         inner.height = u16::try_from(self.height).unwrap_or(inner.height);
-        scrollbar(frame, theme, inner, self.first_row, self.height, self.rows.len());
+        let lines_above = self.top.started_lines();
+        let whole_lines = bottom.line.saturating_sub(lines_above);
+        scrollbar(frame, theme, inner, lines_above, whole_lines, line_count);
     }
 }
