@@ -35,7 +35,7 @@ fn commands_run_on_the_droplets_and_their_output_cannot_control_the_terminal() {
     enter(&mut pty, line, "Run it at once");
     confirm(&mut pty, "Run on 2 droplets?");
     pty.expect("web002: web002");
-    assert_eq!(pty.count("0;title"), 0);
+    assert_eq!((pty.count("\x1b]0;title"), pty.count(r"\x1b")), (0, 0));
 
     enter(&mut pty, "hosts --format ansible", "List the addresses");
     pty.expect("ansible_host");

@@ -100,7 +100,7 @@ fn an_editor_behind_a_shell_survives_ctrl_z_and_ctrl_c() {
 #[test]
 fn a_signal_ends_the_editor_with_the_interface() {
     let mut desk = Desk::open("'./My Editor/edit'");
-    desk.edit("trap 'echo ending; exit 1' TERM; stty raw; echo editing; while :; do sleep 1; done");
+    desk.edit("trap 'echo ending; exit 1' TERM; echo editing; while :; do sleep 1; done");
     desk.pty.expect("editing");
     desk.pty.signal(Signal::TERM);
     assert_eq!(desk.pty.wait_for_end(), 143);
@@ -126,8 +126,12 @@ fn the_keys_of_ssh_do_not_reach_a_running_command() {
     desk.pty.keys("y");
     desk.pty.wait_for("the command", |_| desk.home.path().join("started").exists());
 
-    desk.pty.press("i");
-    desk.pty.keys("S");
+    // Without these pauses, the keys would count as typed text.
+    desk.pty.let_pass(TIME_TO_READ);
+    desk.pty.keys("i");
+    desk.pty.expect("Each droplet");
+    desk.pty.let_pass(TIME_TO_READ);
+    desk.enter("ssh", "SSH session");
     desk.pty.expect("continued");
     desk.pty.keys(&format!("{CTRL_Z}{CTRL_C}"));
     desk.pty.expect("Overview");
@@ -135,7 +139,7 @@ fn the_keys_of_ssh_do_not_reach_a_running_command() {
     // These keys do not become signals at the question either.
     desk.install("new_ssh", "exit 255");
     fs::rename(desk.home.path().join("new_ssh"), desk.home.path().join("ssh")).unwrap();
-    desk.pty.keys("S");
+    desk.enter("ssh", "SSH session");
     desk.pty.expect("ssh failed. Press Enter");
     desk.pty.keys(&format!("{CTRL_Z}{CTRL_C}"));
     desk.pty.expect("Overview");
