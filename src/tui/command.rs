@@ -43,6 +43,8 @@ pub enum CommandError {
     Unusable(String),
     /// The command is refused in the cluster's current state, for this reason.
     Refused(String),
+    /// The line names a snapshot that is not among the known ones, as this text says.
+    UnknownSnapshot(String),
 }
 
 impl<T: Into<String>> From<T> for CommandError {

@@ -190,7 +190,9 @@ impl<'a> Context<'a> {
         }
         // The palette says why a command is refused at the moment.
         match (self.parse_command)(command, self) {
-            Ok(_) | Err(CommandError::Refused(_)) => Some(key + command),
+            Ok(_) | Err(CommandError::Refused(_) | CommandError::UnknownSnapshot(_)) => {
+                Some(key + command)
+            }
             Err(CommandError::Unknown | CommandError::Unusable(_)) => None,
         }
     }

@@ -7,6 +7,7 @@ use tui_input::{Input, InputRequest};
 use unicode_width::UnicodeWidthStr;
 
 use super::filter::{draw_input, edit_field};
+use super::snapshot_lookup::SnapshotLookup;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scrolled_text};
@@ -23,6 +24,8 @@ pub enum Typed {
     Command(ListEntry),
     /// A command that cannot be used, for this reason.
     Invalid(String),
+    /// A command whose snapshot is not known. The text denies its name.
+    UnknownSnapshot(String),
     OnlyFilter,
 }
 
@@ -132,6 +135,7 @@ pub struct List {
     /// Finds further entries for the text.
     suggester: Option<Suggester>,
     suggestions: Vec<ListEntry>,
+    snapshots: SnapshotLookup,
     selection: RowSelection,
 }
 
@@ -145,6 +149,7 @@ impl List {
             typed: Typed::OnlyFilter,
             suggester: None,
             suggestions: Vec::new(),
+            snapshots: SnapshotLookup::default(),
             selection: RowSelection::default(),
         }
     }
@@ -228,6 +233,7 @@ impl List {
         if matches.iter().all(only_fills) {
             let text = match &self.typed {
                 Typed::Invalid(reason) => reason.as_str(),
+                Typed::UnknownSnapshot(denial) => self.snapshots.qualify(denial, context),
                 _ if matches.is_empty() => "No match",
                 _ => return,
             };
@@ -255,13 +261,13 @@ impl List {
 
     fn choose(&mut self, context: &Context) -> Vec<Effect> {
         let Some(entry) = self.selection.id().and_then(|index| self.entry(index)) else {
-            return Vec::new();
+            return self.ask_for_snapshots(context);
         };
         if let Some(line) = entry.line.clone() {
             self.input = Some(Input::new(line));
             self.selection = RowSelection::default();
             self.read_text(context);
-            return Vec::new();
+            return self.ask_for_snapshots(context);
         }
 
         let mut effects = (entry.choose)();
@@ -281,6 +287,13 @@ impl List {
         }
         if let Some(suggest) = self.suggester {
             self.suggestions = suggest(input.value(), context);
+        }
+    }
+
+    fn ask_for_snapshots(&mut self, context: &Context) -> Vec<Effect> {
+        match &self.input {
+            Some(input) if self.parser.is_some() => self.snapshots.ask(input.value(), context),
+            _ => Vec::new(),
         }
     }
 
@@ -321,9 +334,10 @@ impl View for List {
         let Some(input) = &mut self.input else { return Vec::new() };
 
         let previous = input.value().to_owned();
-        let effects = edit_field(input, requests);
+        let mut effects = edit_field(input, requests);
         if input.value() != previous {
             self.read_text(context);
+            effects.extend(self.ask_for_snapshots(context));
         }
         effects
     }
@@ -335,6 +349,10 @@ impl View for List {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        if self.snapshots.take_answer(context) {
+            self.read_text(context);
+        }
+
         let height = self.height().min(area.height.saturating_sub(2));
         let area = overlay_area(frame, context, area, (self.width(), height));
         let block = boxed_panel(context.theme(), self.title.as_str());

@@ -16,6 +16,7 @@ mod palette;
 mod release;
 mod resize;
 mod setting;
+mod snapshot_lookup;
 mod suggestions;
 mod text;
 

@@ -119,6 +119,7 @@ fn parse_typed(line: &str, context: &Context) -> Typed {
             None => Typed::OnlyFilter,
         },
         Err(CommandError::Unknown) => Typed::OnlyFilter,
+        Err(CommandError::UnknownSnapshot(denial)) => Typed::UnknownSnapshot(denial),
         Err(CommandError::Unusable(text) | CommandError::Refused(text)) => Typed::Invalid(text),
     }
 }

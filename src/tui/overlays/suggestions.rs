@@ -54,6 +54,12 @@ pub fn suggest(text: &str, context: &Context) -> Vec<ListEntry> {
     entries
 }
 
+/// Returns true if the line has reached the arguments of a command that takes a snapshot.
+pub fn names_snapshot(line: &str) -> bool {
+    let line = line.trim_start().trim_start_matches("dropscale ");
+    line.split_once(' ').is_some_and(|(command, _)| TAKE_SNAPSHOTS.contains(&command))
+}
+
 fn complete(text: &str, context: &Context) -> Option<Vec<ListEntry>> {
     let observation = context.cluster.observation()?;
     let (start, partial) = text.split_at(text.rfind([' ', ','])? + 1);

@@ -75,7 +75,7 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("scale -4", "The minimum is"),
         ("scale many", "invalid value 'many'"),
         ("down web00", "There is no droplet \"web00\""),
-        ("deploy web-snapshoot", "There is no snapshot"),
+        ("deploy web-snapshoot", "Looking for that snapshot"),
         ("limits --max 5", "--until <TIME>"),
         ("limits --forget", "There is no learned limit"),
         ("pause 99d", "invalid value '99d'"),
@@ -294,4 +294,26 @@ fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
         assert!(!tasks.iter().any(is_change), "{text}: {tasks:?}");
     }
     typed(Fixture::new(4).demo(), "fai").expect("Fail requests: on the selected droplet");
+}
+
+#[test]
+fn a_snapshot_is_only_denied_after_the_list_was_read_again() {
+    let refresh = Task::Send(Command::Refresh { cluster: 0 });
+    for (built, answer) in [("v3", "asks first"), ("other", "There is no snapshot \"v3\"")] {
+        let mut screen = typed(Fixture::new(3), "deploy");
+        assert_eq!(screen.keys(" "), std::slice::from_ref(&refresh));
+        assert_eq!([screen.keys("v"), screen.keys("3"), screen.press(KeyCode::Enter)].concat(), []);
+        screen.update(|_| {});
+        screen.expect("Looking for that snapshot");
+
+        screen.update_observation(|seen| {
+            let old = seen.snapshot.clone().unwrap();
+            let new = dropscale::cluster::Image { id: 7, name: built.to_owned(), ..old.clone() };
+            seen.snapshots = [old, new].into();
+        });
+        screen.expect(answer);
+    }
+
+    let screen = typed(Fixture::new(3).api_down(), "deploy v3");
+    screen.expect("The snapshots cannot be read");
 }
