@@ -390,6 +390,28 @@ impl Observation {
         was_interrupted && !was_out_before && member.droplet.is_protected_by_detach()
     }
 
+    /// Returns when the last work on a droplet, such as a reboot, has ended. While the work goes
+    /// on, that is the present.
+    pub(crate) fn back_from_work_at(&self, member: &Member) -> Option<Timestamp> {
+        if member.is_rolling() {
+            return Some(self.at);
+        }
+        let record = self.last_work_on(member)?;
+        Some(match record.end {
+            Some(end) => end.at,
+            None if self.is_running(record) => self.at,
+            None => record.at,
+        })
+    }
+
+    /// Counts the droplets that do not serve because of a reboot or a command that goes as planned.
+    pub(crate) fn count_away_for_work(&self) -> usize {
+        let is_in_work = |member: &Member| {
+            member.is_rolling() && self.lock().is_some() && !self.is_set_aside(member)
+        };
+        self.members.iter().filter(|it| !it.serves() && (it.is_returning || is_in_work(it))).count()
+    }
+
     /// Returns the status of a droplet while a task works on it, or while it returns from one.
     pub(crate) fn work_word(&self, member: &Member) -> Option<&'static str> {
         if member.is_unfinished() {

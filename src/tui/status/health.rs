@@ -42,6 +42,13 @@ pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
     (1..=extra).contains(&missing) && !matches!(context.harm(), Some(Harm::Overloaded { .. }))
 }
 
+/// Returns true if a decision only misses droplets that are about to return from planned work.
+pub fn is_need_met_by_return(decision: &Decision, context: &Context) -> bool {
+    let Some(observation) = context.cluster.observation() else { return false };
+    let away = observation.count_away_for_work();
+    away > 0 && decision.desired.saturating_sub(decision.current) <= away
+}
+
 /// Returns true while autoscaling waits after a failed operation of any machine.
 pub fn is_backing_off(cluster: &ClusterState) -> bool {
     let Some(observation) = cluster.observation() else { return false };

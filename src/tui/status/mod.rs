@@ -25,7 +25,7 @@ use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 use crate::util::amount::plural;
 use autoscaling::Autoscaling;
-use health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
+use health::{is_backing_off, is_need_met_by_release, is_need_met_by_return, outdated_for, release_trouble};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -254,7 +254,7 @@ impl Status {
 
 fn needs_droplets(context: &Context) -> bool {
     let Some(decision) = context.cluster.decision() else { return false };
-    if is_need_met_by_release(decision, context) {
+    if is_need_met_by_release(decision, context) || is_need_met_by_return(decision, context) {
         return false;
     }
     // If the health check holds it, more droplets would not help.

@@ -190,3 +190,29 @@ async fn planned_work_excuses_only_its_own_droplet_and_only_for_a_while() {
         assert!(!matches!(end, Ok(Ok(()))), "{seed}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_droplet_that_was_just_rebooted_has_no_low_cpu() {
+    let site = Site::new(
+        "history = '0s'\nworkload.base = 330.0\ncluster.clones = 5",
+        "min = 2\nscale_up.cpu = 95\nscale_down.cpu = 1",
+    );
+    sleep(MINUTE * 20).await;
+    let mut controller = site.controller();
+    let mut series = crate::driving::reboots();
+    for member in controller.evaluate().await.unwrap().observation.members.iter().take(2) {
+        series.add(member);
+    }
+    let reboot = async {
+        let report = Arc::new(|_: &_| {});
+        controller.reboot_series(&mut series, RebootMethod::Graceful, report).await.unwrap();
+        sleep(MINUTE * 8).await;
+    };
+
+    let seen = watch(&site, reboot).await;
+    expect_in_both(&seen, "rebooting");
+    for [screen, _] in &seen {
+        assert!(!screen.contains("CPU low"), "{screen}");
+    }
+}

@@ -6,7 +6,7 @@ use crate::model::policy::Policy;
 use crate::model::policy::evidence::diagnosis::LoadDiagnosis;
 use crate::model::policy::evidence::uneven::UnevenLoad;
 
-/// For how many steps after a boot a droplet's mean can still include time without requests.
+/// For how many steps after a boot or other work a droplet's mean can still include time without requests.
 const IDLE_TRACE_STEPS: u32 = 8;
 
 impl Outliers {
@@ -15,7 +15,11 @@ impl Outliers {
         let Observation { members, at, .. } = observation;
         let booted_at = |member: &Member| observation.booted_at(member);
         let idle_trace = policy.metrics_step * IDLE_TRACE_STEPS + observation.preparation_time();
-        let is_settled = |member: &Member| elapsed(booted_at(member), *at) >= idle_trace;
+        let is_settled = |member: &Member| {
+            let back_at = observation.back_from_work_at(member);
+            let serves_since = booted_at(member).max(back_at.unwrap_or_default());
+            elapsed(serves_since, *at) >= idle_trace
+        };
         let mut outliers =
             Self::find_all(members, *at, policy.stale_after, &booted_at, &is_settled);
 
