@@ -18,6 +18,8 @@ pub struct Entry {
     pub(crate) droplets: Vec<DropletId>,
     /// The machine that has started the operation. Empty if it is unknown.
     pub(crate) host: String,
+    /// The droplets that had been taken out when a scaling started.
+    pub(super) taken_out: Vec<DropletId>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -55,6 +57,7 @@ impl Entry {
             progress,
             droplets: steps.droplets(),
             host: record.host.clone(),
+            taken_out: Vec::new(),
             subject: Subject::Release(Box::new(release)),
         }
     }
@@ -86,7 +89,15 @@ impl Entry {
         };
         let subject =
             Subject::Work { record: Box::new(record), scaling: records.scaling, is_partial };
-        Some(Self { id, started_at: start.at, subject, progress, droplets, host: start.host })
+        Some(Self {
+            id,
+            started_at: start.at,
+            subject,
+            progress,
+            droplets,
+            host: start.host,
+            taken_out: Vec::new(),
+        })
     }
 
     /// Returns a key that sorts entries by their start. A scaling keeps the lock for some time, so
@@ -107,6 +118,17 @@ impl Entry {
 
     pub(crate) fn scaling(&self) -> Option<&ScalingRecord> {
         if let Subject::Work { scaling, .. } = &self.subject { scaling.as_ref() } else { None }
+    }
+
+    /// Returns the droplets before and after a scaling. Its record also counts those that were taken
+    /// out, but the chart, the headline and the decisions don't. So there are no counts for the
+    /// removal of such a droplet.
+    pub(super) fn counts(&self, scaling: &ScalingRecord) -> Option<[usize; 2]> {
+        if self.taken_out.iter().any(|id| self.droplets.contains(id)) {
+            return None;
+        }
+        let out = self.taken_out.len();
+        Some([scaling.from.checked_sub(out)?, scaling.to.checked_sub(out)?])
     }
 
     pub(crate) fn end(&self) -> Option<WorkEnd> {

@@ -26,7 +26,8 @@ pub(crate) use fold::{Detail, Group};
 pub(crate) use words::{Length, name_setting};
 
 use super::cluster::{
-    Droplet, DropletId, Lock, Nonce, Observation, ScalingRecord, Task, WorkRecord, WorkResult,
+    DETACHED_TAG, Droplet, DropletId, Lock, Nonce, Observation, RETIRED_TAG, ScalingRecord, Task,
+    WorkRecord, WorkResult,
 };
 use super::release::PastRelease;
 
@@ -85,7 +86,7 @@ impl Ledger {
             ledger.add_work(&record);
             operations.entry(record.nonce.clone()).or_default().stored.push(record);
         }
-        for droplet in droplets {
+        for droplet in &droplets {
             if let Some(record) = WorkRecord::in_progress(droplet) {
                 ledger.add_work(&record);
                 operations.entry(record.nonce.clone()).or_default().in_progress.push(record);
@@ -113,7 +114,12 @@ impl Ledger {
         }
 
         entries.sort_by_key(Entry::order);
-        for entry in entries {
+        let detached = ledger.detached_droplets();
+        for mut entry in entries {
+            if entry.scaling().is_some() {
+                let was_out = |id: &&DropletId| ledger.was_out(**id, entry.started_at, &droplets);
+                entry.taken_out = detached.iter().filter(was_out).copied().collect();
+            }
             ledger.add_entry(entry);
         }
         ledger
@@ -129,6 +135,33 @@ impl Ledger {
                 ended_at: record.end.map(|end| end.at),
             });
         }
+    }
+
+    /// Returns the droplets that have ever been taken out.
+    fn detached_droplets(&self) -> Vec<DropletId> {
+        let mut ids = Vec::new();
+        for (id, work) in &self.work_on {
+            if work.iter().any(WorkOnDroplet::takes_out) {
+                ids.push(*id);
+            }
+        }
+        ids.sort();
+        ids
+    }
+
+    /// Returns true if a droplet is known to have been taken out at a moment. One that has returned
+    /// or gone without a record is not, because nothing tells when that happened.
+    fn was_out(&self, id: DropletId, at: Timestamp, present: &[&Droplet]) -> bool {
+        let work = self.work_on.get(&id).map_or_default(Vec::as_slice);
+        let take_outs = work.iter().filter(|it| it.takes_out() && it.started_at <= at);
+        let Some(since) = take_outs.map(|it| it.started_at).max() else { return false };
+
+        let ends = work.iter().filter(|it| it.ends_take_out() && it.started_at >= since);
+        if let Some(until) = ends.map(|it| it.started_at).min() {
+            return at <= until;
+        }
+        let droplet = present.iter().find(|droplet| droplet.id == id);
+        droplet.is_some_and(|it| it.has_tag(DETACHED_TAG) || it.has_tag(RETIRED_TAG))
     }
 
     fn add_entry(&mut self, entry: Entry) {
@@ -170,6 +203,15 @@ impl Ledger {
 }
 
 impl WorkOnDroplet {
+    fn takes_out(&self) -> bool {
+        self.task == Task::Detach && self.result == Some(WorkResult::Done)
+    }
+
+    fn ends_take_out(&self) -> bool {
+        let has_failed = matches!(self.result, Some(WorkResult::Failed | WorkResult::Refused));
+        self.deletes() || (self.task == Task::Attach && !has_failed)
+    }
+
     fn deletes(&self) -> bool {
         match self.task {
             Task::Add => self.result == Some(WorkResult::Failed),

@@ -104,17 +104,16 @@ impl Entry {
         is_partial: bool,
         length: Length,
     ) -> String {
-        let ScalingRecord { from, to, .. } = *scaling;
-        let count = to.abs_diff(from);
+        let count = scaling.to.abs_diff(scaling.from);
         let is_counted = length == Length::Short && count > 1 && !is_partial;
         let object = if is_counted { plural(count, "droplet") } else { self.names() };
         let deed = self.deed(record.task.verb(), &object);
 
         let has_failed = self.level() >= Level::Warning;
-        let statement = match (is_partial, has_failed) {
-            (true, _) => format!("{deed} ({from} → {to} was planned)"),
-            (false, true) => deed,
-            (false, false) => format!("{deed} ({from} → {to})"),
+        let statement = match self.counts(scaling) {
+            Some([from, to]) if is_partial => format!("{deed} ({from} → {to} was planned)"),
+            Some([from, to]) if !has_failed => format!("{deed} ({from} → {to})"),
+            _ => deed,
         };
         if has_failed || length == Length::WithoutReason {
             return statement;
