@@ -12,6 +12,7 @@
 //! `watched` has the problems of a group without a configuration, and `error_rise` finds the errors
 //! that stop a command.
 
+mod blame;
 mod cause;
 mod certificate;
 mod check;
@@ -35,6 +36,7 @@ mod solution;
 mod text;
 mod watched;
 
+pub(crate) use blame::may_rejected_version_be_to_blame;
 pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
 pub use check::findings;
 pub(crate) use check::{errors_finding, firewall_gaps, other_limits};

@@ -29,7 +29,7 @@ pub(super) fn find(
         return Some(cause.with_past("the cluster had too few droplets"));
     }
 
-    let version = suspect_version(observation)?;
+    let version = suspect_version(observation, policy)?;
     let ended_at = observation.release_record()?.ended_at();
     let is_new = observation.releasing.is_some()
         || ended_at.is_some_and(|at| elapsed(at, observation.at) <= JUST_RELEASED);
