@@ -29,12 +29,15 @@ pub struct RecordedCause {
     /// The most frequent error of the logs, in its masked form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_message: Option<String>,
-    /// The droplets that the logs show to fail.
+    /// The droplets that the logs show to fail, or that a guess calls broken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub droplets: Vec<u64>,
     /// Whether the cause also explains why droplets fail their health check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub explains_checks: bool,
+    /// Whether a guess only says which droplets fail, and not why.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_reason: bool,
 }
 
 /// The evidence for a cause.
@@ -68,14 +71,16 @@ impl RecordedCause {
             _ => CauseSource::Metrics,
         };
 
+        let broken = if cause.kind.is_of_broken_droplets() { &cause.suspects[..] } else { &[] };
         Some(Self {
             at: cluster.observation()?.at.as_second(),
             source,
             text: Some(cause.past.clone()),
             private_text: None,
             log_message: None,
-            droplets: Vec::new(),
+            droplets: broken.iter().map(|id| id.0).collect(),
             explains_checks: cause.explains_checks,
+            lacks_reason: cause.kind == CauseKind::FailingDroplet,
         })
     }
 
@@ -101,6 +106,7 @@ impl RecordedCause {
             log_message: summary.errors.first().map(|error| error.pattern.clone()),
             droplets,
             explains_checks: false,
+            lacks_reason: false,
         })
     }
 

@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use crate::control::recording::{Incident, Lane, LaneState, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{Metric, elapsed};
+use crate::tui::feeds::replay_feed::RecordedPast;
 use crate::tui::format::date;
 use crate::tui::view::Context;
 use crate::tui::widgets::{Period, lanes_within};
@@ -44,7 +45,7 @@ pub fn markdown(
     add_events(&mut text, events.iter().rev().filter(is_within), context);
     add_peaks(&mut text, [start, end], context);
     if let Some(past) = context.recorded {
-        add_droplets(&mut text, &past.replay, [start, end], zone);
+        add_droplets(&mut text, past, [start, end], zone);
         add_gaps(&mut text, &past.replay, [start, end], zone);
         add_final_logs(&mut text, &past.replay, [start, end]);
     }
@@ -120,7 +121,7 @@ fn add_peaks(text: &mut String, [start, end]: [Timestamp; 2], context: &Context)
 
 fn add_droplets(
     text: &mut String,
-    replay: &Playback,
+    past: &RecordedPast,
     [start, end]: [Timestamp; 2],
     zone: &TimeZone,
 ) {
@@ -130,15 +131,22 @@ fn add_droplets(
 
     let cell = |at: Option<Timestamp>| at.map_or_default(|at| date(at, zone));
     let period = Period { end, range: elapsed(start, end) };
-    for Lane { droplet, spans, gone_by, .. } in lanes_within(replay, period) {
-        let first_failure =
+    for Lane { droplet, spans, gone_by, .. } in lanes_within(&past.replay, period) {
+        let created_at = Timestamp::from_second(droplet.created_at).ok();
+        let failed_check =
             spans.iter().find(|([_, until], state)| *state == LaneState::Failing && *until > start);
+        // A droplet can fail its requests, and still pass the health check.
+        let incidents = past.incidents.iter().filter(|incident| overlaps(incident, start, end));
+        let blamed = incidents.filter_map(|incident| incident.first_failure_of(droplet.id));
+        let failures = blamed.chain(failed_check.map(|([since, _], _)| *since));
+        let first_failure = failures.min().map(|at| at.max(created_at.unwrap_or(at)));
+
         let cells = [
             escape(&droplet.name),
             droplet.id.to_string(),
             escape(droplet.version.as_deref().unwrap_or_default()),
-            cell(Timestamp::from_second(droplet.created_at).ok()),
-            cell(first_failure.map(|([since, _], _)| *since)),
+            cell(created_at),
+            cell(first_failure),
             cell(*gone_by),
         ];
         let _ = writeln!(text, "| {} |", cells.join(" | "));

@@ -130,6 +130,13 @@ fn save_report(screen: &mut Screen) -> String {
     text.clone()
 }
 
+/// Returns the droplets that have a time under "first failed".
+fn failed_droplets(report: &str) -> Vec<String> {
+    let rows = report.lines().filter(|line| line.starts_with("| web"));
+    let rows = rows.map(|row| row.split('|').map(str::trim).collect::<Vec<_>>());
+    rows.filter(|cells| !cells[5].is_empty()).map(|cells| cells[1].to_owned()).collect()
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_logs_beat_a_guess_and_their_message_is_in_the_details_and_the_report() {
     let night = Night::briefly_calm("record = true").await;
@@ -144,6 +151,7 @@ async fn the_logs_beat_a_guess_and_their_message_is_in_the_details_and_the_repor
     let report = save_report(&mut screen);
     assert!(report.contains(&format!("**{summary}.**")), "{report}");
     assert!(report.contains(&format!("\n    {MESSAGE}\n")), "{report}");
+    assert_eq!(failed_droplets(&report), ["web002"], "{report}");
 
     screen.press(KeyCode::Enter);
     let text = screen.text();
@@ -156,10 +164,9 @@ async fn a_guess_keeps_its_may() {
     let night = Night::briefly_calm("").await;
     night.set_errors("web002", true, 8).await;
     night.set_errors("web002", false, 6).await;
-    assert_eq!(
-        night.morning().await.headlines(),
-        format!("Errors for 8 minutes, up to 25%: {GUESS}.")
-    );
+    let mut morning = night.morning().await;
+    assert_eq!(morning.headlines(), format!("Errors for 8 minutes, up to 25%: {GUESS}."));
+    assert_eq!(failed_droplets(&save_report(&mut morning.screen)), ["web002"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -265,7 +272,7 @@ async fn a_hotfix_is_not_blamed_for_the_errors_that_it_was_released_against() {
     night.set_errors("web-base", true, 4).await;
     night.request(night.release("web-v3").unwrap()).await;
     night.pass(24).await;
-    assert!(night.recorded_text().contains("web-v3 may have been the cause"));
+    assert!(!night.recorded_text().contains("web-v3 may have been the cause"));
 
     let headlines = night.morning().await.headlines();
     assert!(headlines.starts_with("Errors") && !headlines.contains("web-v3"), "{headlines}");

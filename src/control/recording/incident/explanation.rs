@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::coverage::LAG_STEPS;
 use super::episode::{Ending, Episode};
 use super::title::Title;
-use super::{Group, RecordedFacts};
+use super::{Group, RecordedFacts, phrase};
 use crate::control::recording::{CauseSource, RecordedCause, Symptom};
 use crate::util::text::clean;
 
@@ -17,38 +17,80 @@ pub struct Explanation {
     pub public_cause: Option<String>,
     /// The most frequent error of the logs, in its masked form.
     pub log_message: Option<String>,
+    /// The droplets that the cause blames.
+    pub blamed: Vec<u64>,
+    /// The first second at which they are known to have failed.
+    pub failing_since: i64,
 }
 
 impl Explanation {
     pub fn find(facts: &RecordedFacts, group: &Group, title: &Title) -> Self {
         let causes = causes_during(facts, group, title);
         let log_message = causes.iter().rev().find_map(|it| it.log_message.as_deref());
-        Self { log_message: log_message.map(printable), ..Self::choose(&causes, group, title) }
+        Self {
+            log_message: log_message.map(printable),
+            ..Self::choose(&causes, facts, group, title)
+        }
     }
 
     /// Returns the cause with the best evidence. The last summary of the logs covers the most failures.
-    fn choose(causes: &[&RecordedCause], group: &Group, title: &Title) -> Self {
+    fn choose(
+        causes: &[&RecordedCause],
+        facts: &RecordedFacts,
+        group: &Group,
+        title: &Title,
+    ) -> Self {
         let last_from = |source| causes.iter().rfind(|it| it.source == source && it.text.is_some());
 
         if let Some(failures) = last_from(CauseSource::LoggedFailures) {
-            return Self::of(failures);
+            return Self::of(failures, title);
         }
         if let Some(text) = describe_rejection(group, title) {
-            return Self { cause: Some(text.clone()), public_cause: Some(text), log_message: None };
+            return Self::default().with_cause(text);
         }
         if let Some(client) = last_from(CauseSource::LoggedClient) {
-            return Self::of(client);
+            return Self::of(client, title);
         }
-        most_frequent(causes).map_or_default(Self::of)
+
+        let Some(guess) = most_frequent(causes) else { return Self::default() };
+        match find_reason(guess, facts, group) {
+            Some(reason) => Self::of(guess, title).with_cause(reason),
+            None => Self::of(guess, title),
+        }
     }
 
-    fn of(cause: &RecordedCause) -> Self {
+    fn with_cause(self, text: String) -> Self {
+        Self { cause: Some(text.clone()), public_cause: Some(text), ..self }
+    }
+
+    fn of(cause: &RecordedCause, title: &Title) -> Self {
         Self {
             cause: cause.private_text.as_deref().or(cause.text.as_deref()).map(printable),
             public_cause: cause.text.as_deref().map(printable),
             log_message: None,
+            blamed: cause.droplets.clone(),
+            failing_since: title.first.start.min(cause.at),
         }
     }
+}
+
+/// Says what the live metrics found on a droplet shortly before a guess, if that blames only this
+/// droplet, and cannot say why it fails.
+fn find_reason(guess: &RecordedCause, facts: &RecordedFacts, group: &Group) -> Option<String> {
+    let [suspect] = guess.droplets[..] else { return None };
+    if !guess.lacks_reason {
+        return None;
+    }
+
+    let is_reason = |episode: &&Episode| {
+        let can_break_droplet = matches!(
+            episode.symptom(),
+            Some(Symptom::Runaway { .. } | Symptom::LowMemory { .. } | Symptom::OutOfMemory)
+        );
+        can_break_droplet && episode.droplet == Some(suspect) && episode.start <= guess.at
+    };
+    let reason = group.symptoms().find(is_reason)?;
+    Some(printable(&phrase::what_happened(facts, &[reason])?.text))
 }
 
 fn printable(text: &str) -> String {
@@ -94,7 +136,8 @@ fn was_named_during(cause: &RecordedCause, episode: &Episode, lag_s: i64) -> boo
 /// A cause explains what visitors suffer, but not why a droplet went off or an operation failed.
 fn can_explain(cause: &RecordedCause, episode: &Episode) -> bool {
     if episode.symptom() == Some(&Symptom::Unhealthy) {
-        let is_of_droplet = episode.droplet.is_some_and(|id| cause.droplets.contains(&id));
+        let is_of_droplet = cause.source.is_logs()
+            && episode.droplet.is_some_and(|id| cause.droplets.contains(&id));
         return cause.explains_checks || is_of_droplet;
     }
     episode.is_harm()

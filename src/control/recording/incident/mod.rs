@@ -94,6 +94,12 @@ impl Incident {
         self.explanation.log_message.as_deref()
     }
 
+    /// Returns since when a droplet has failed, if the likely cause blames it.
+    pub(crate) fn first_failure_of(&self, droplet: u64) -> Option<Timestamp> {
+        let Explanation { blamed, failing_since, .. } = &self.explanation;
+        blamed.contains(&droplet).then(|| time(*failing_since))
+    }
+
     /// Returns the title, followed by the likely cause.
     pub fn summary(&self) -> String {
         self.title_with(self.cause())
