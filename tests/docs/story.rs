@@ -20,6 +20,7 @@ use crate::random::advice::figures::find_disagreement;
 use crate::random::advice::headline::typed_lines;
 use crate::random::advice::person::find_refusal;
 use crate::tui::screen::Screen;
+use crate::tui::screen::visitors::Visitors;
 use std::collections::{BTreeMap, BTreeSet};
 
 const DEFAULT_SEED: u64 = 1;
@@ -91,6 +92,9 @@ fn tell(screens: &[String]) -> String {
 
 async fn check_story(name: &str, keys: &[(u64, &str)], length_s: u64) {
     let screens = play(DEFAULT_SEED, keys, length_s).await;
+    for screen in &screens {
+        assert!(screen.lines().nth(1).and_then(Visitors::read).is_some(), "{screen}");
+    }
     let first_s = keys.first().map_or(1, |(at_s, _)| *at_s);
     let story = tell(&screens[usize::try_from(first_s).unwrap() - 1..]);
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
@@ -491,4 +495,31 @@ async fn no_label_of_a_chart_touches_a_line() {
             assert!(!touches.is_match(&screen), "{screen}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn beside_a_clone_that_is_out_the_events_count_like_the_chart() {
+    let chart = Regex::new("╭ Droplets ([0-9]+ → [0-9]+)").unwrap();
+    let event = Regex::new("Adding [^│(]*\\(([0-9]+ → [0-9]+)\\)").unwrap();
+    let screens = play(DEFAULT_SEED, &[(2, "gjDy")], 70).await;
+    let counts = |regex: &Regex| -> BTreeSet<String> {
+        screens.iter().filter_map(|screen| Some(regex.captures(screen)?[1].to_owned())).collect()
+    };
+    assert!(counts(&event).len() >= 2, "{:?}", counts(&event));
+    assert!(counts(&event).is_subset(&counts(&chart)), "{:?}", [counts(&event), counts(&chart)]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_rejected_version_is_not_blamed_for_a_droplet_that_fails_later() {
+    let keys = [(FIRST_KEY_S, "Vi"), (FIRST_KEY_S + 75, "F"), (FIRST_KEY_S + 87, "Dy")];
+    let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 100).await;
+    let first_rows: Vec<&str> = screens.iter().map(|it| it.lines().nth(1).unwrap()).collect();
+    let is_blamed = |row: &&str| row.contains("fail") && row.contains("web-v3 was rejected");
+
+    let (before, after) = first_rows.split_at(usize::try_from(FIRST_KEY_S).unwrap() + 75);
+    assert!(before.iter().any(is_blamed), "{before:#?}");
+    assert!(after.iter().any(|row| row.contains("of requests fail")), "{after:#?}");
+    assert!(!after.iter().any(is_blamed), "{after:#?}");
 }

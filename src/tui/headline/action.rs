@@ -1,8 +1,9 @@
-//! The second row: what dropscale does at the moment, here or on another machine.
+//! The second row: what dropscale does at the moment, here or on another machine, or else a warning.
 
 use ratatui::text::Line;
 
-use super::health::Lead;
+use super::health::{Lead, describe_news};
+use super::news::{News, Subject};
 use super::outlook::{self, Outlook};
 use super::row::{Part, Priority, Row, key_hint, title};
 use super::{Viewpoint, series};
@@ -27,6 +28,18 @@ pub struct Action {
     pub quotes_load: bool,
     /// Whether this row ends with a reason that the Why tab also shows.
     pub has_reason: bool,
+    pub(super) urgency: Urgency,
+}
+
+/// What a second row is about, which decides whether a warning may take its place.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// A change runs or waits, or the visitors suffer.
+    Work,
+    /// The cluster needs more droplets.
+    Shortage,
+    Warning,
+    Routine,
 }
 
 impl Action {
@@ -36,10 +49,43 @@ impl Action {
             action.row.add_right(waiting);
             action.is_calm = false;
             action.has_reason = false;
+            action.urgency = Urgency::Work;
         } else if let Some(way_on) = series::way_on(viewpoint.context) {
             action.row.add_right(way_on);
         }
         action
+    }
+
+    /// Returns the row of the worst warning that matters more than this one, and takes that warning
+    /// out of `news`.
+    pub(super) fn find_warning(
+        &self,
+        viewpoint: Viewpoint<'_>,
+        news: &mut Vec<News>,
+    ) -> Option<Self> {
+        let present = news.iter().position(|it| !it.is_past_rejection() && self.yields_to(it));
+        let past = news.iter().position(|it| it.is_past_rejection() && self.is_idle());
+        let warning = news.remove(present.or(past)?);
+
+        let mut row = describe_news(&warning, viewpoint.of_second_row());
+        if let Some(way_on) = series::way_on(viewpoint.context) {
+            row.add_right(way_on);
+        }
+        Some(Self { urgency: Urgency::Warning, ..Self::busy(row) })
+    }
+
+    fn yields_to(&self, warning: &News) -> bool {
+        match self.urgency {
+            Urgency::Work | Urgency::Warning => false,
+            // The droplet that is missing is the better remedy for a shortage.
+            Urgency::Shortage => warning.subject == Subject::Outage,
+            Urgency::Routine if self.row.droplets.is_empty() => true,
+            // A clone that is out is recalled until something else needs the person.
+            Urgency::Routine => {
+                warning.solution.first_remedy().is_some()
+                    && !warning.droplets.iter().any(|id| self.row.droplets.contains(id))
+            }
+        }
     }
 
     /// Returns true if nothing happens, and nothing waits for the person.
@@ -48,11 +94,11 @@ impl Action {
     }
 
     pub(super) fn busy(row: Row) -> Self {
-        Self { row, is_calm: false, quotes_load: false, has_reason: false }
+        Self { row, is_calm: false, quotes_load: false, has_reason: false, urgency: Urgency::Work }
     }
 
     pub(super) fn calm(row: Row) -> Self {
-        Self { is_calm: true, ..Self::busy(row) }
+        Self { is_calm: true, urgency: Urgency::Routine, ..Self::busy(row) }
     }
 
     fn of_cluster(viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Self {

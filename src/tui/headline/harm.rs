@@ -1,12 +1,12 @@
 //! The first row on a bad day: what visitors suffer, why, and the key that helps.
 
-use super::health::start;
+use super::health::{UNKNOWN, start};
 use super::news::{News, Subject};
 use super::row::{Part, Priority, Row, title};
 use super::{LogFinding, Viewpoint};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::cluster::{Metric, Remedy};
-use crate::model::findings::{CauseKind, Level, LikelyCause};
+use crate::model::findings::{CauseKind, Level, LikelyCause, may_rejected_version_be_to_blame};
 use crate::model::policy::Harm;
 use crate::tui::status::health::is_release_in_doubt;
 use crate::tui::view::Context;
@@ -19,11 +19,11 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
 
     // A doubt is about the same responses, and names the way back.
     let is_mild = matches!(harm, None | Some(Harm::UnusualErrors { .. } | Harm::Slow { .. }));
-    if is_mild && is_release_in_doubt(context.cluster) && is_rollback_advisable(context) {
-        let mut row = start(Level::Warning, "Release in doubt", context);
-        row.add(Part::new(Priority::High, "Responses may be worse than before"));
-        row.add_right(rollback_key(context));
-        return Some(row);
+    if is_mild
+        && is_release_in_doubt(context.cluster)
+        && (harm.is_none() || is_rollback_advisable(context))
+    {
+        return Some(describe_doubt(harm, context));
     }
 
     let Some(harm) = harm else { return describe_early_sign(viewpoint) };
@@ -31,6 +31,7 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
     let cause = context.cause().filter(|it| it.kind != CauseKind::Unknown);
     let has_errors = matches!(harm, Harm::Errors { .. });
     let rejection = news.iter().position(|it| it.subject == Subject::Rejection);
+    let rejection = rejection.filter(|_| has_errors && fits_rejected_version(context));
 
     if let Some(cause) = cause
         && cause.kind.is_of_release()
@@ -40,7 +41,7 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
         add_log_finding(&mut row, &finding, viewpoint);
     } else if let Some(cause) = cause {
         add_cause(&mut row, cause, viewpoint);
-    } else if has_errors && let Some(index) = rejection {
+    } else if let Some(index) = rejection {
         // The errors of a rejected version are reported late.
         add_news(&mut row, &news.remove(index), viewpoint);
     } else if let Some(index) = news.iter().position(|it| it.subject == Subject::Outage) {
@@ -51,8 +52,29 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
         row.add(Part::new(Priority::High, "The load balancer has no droplets"));
     } else if let Some(effect) = describe_search(harm) {
         row.add_right(viewpoint.key_of_logs(effect));
+    } else if let Some(index) = news.iter().position(|it| it.level == Level::Error) {
+        add_news(&mut row, &news.remove(index), viewpoint);
     }
     Some(row)
+}
+
+fn describe_doubt(harm: Option<Harm>, context: &Context) -> Row {
+    let mut row = match harm {
+        Some(harm) => describe_harm(harm, context),
+        None => start(Level::Warning, UNKNOWN, context),
+    };
+    row.add(Part::new(Priority::Always, "Release in doubt"));
+    row.continue_with(Priority::High, ": responses may be worse than before");
+    if is_rollback_advisable(context) {
+        row.add_right(rollback_key(context));
+    }
+    row
+}
+
+fn fits_rejected_version(context: &Context) -> bool {
+    let cluster = context.cluster;
+    let observation = cluster.observation();
+    observation.is_some_and(|seen| may_rejected_version_be_to_blame(seen, &cluster.policy))
 }
 
 pub(super) fn is_from_before_change(context: &Context) -> bool {
@@ -64,19 +86,11 @@ pub(super) fn is_from_before_change(context: &Context) -> bool {
     evaluation.is_some_and(|it| it.diagnosis.visitors.awaits_sample_after_change)
 }
 
-/// The logs and the CPU time that a host takes show trouble before the load balancer does.
+/// The logs show failures before the load balancer does.
 fn describe_early_sign(viewpoint: Viewpoint<'_>) -> Option<Row> {
-    let context = viewpoint.context;
-    if let Some(finding) = context.log_finding() {
-        let mut row = start(Level::Error, "Requests fail", context);
-        add_log_finding(&mut row, &finding, viewpoint);
-        return Some(row);
-    }
-
-    let steal = context.cause().filter(|cause| cause.kind == CauseKind::Steal)?;
-    let words = if steal.suspects.is_empty() { "Slow droplets" } else { "Slow droplet" };
-    let mut row = start(Level::Warning, words, context);
-    add_cause(&mut row, steal, viewpoint);
+    let finding = viewpoint.context.log_finding()?;
+    let mut row = start(Level::Error, "Requests fail", viewpoint.context);
+    add_log_finding(&mut row, &finding, viewpoint);
     Some(row)
 }
 
@@ -156,7 +170,7 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
     row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
 }
 
-fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
+pub(super) fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
     let context = viewpoint.context;
     let brief = Part::new(Priority::Always, context.sentence(&context.complete(&news.brief)));
     // The reason for a rejection has a share of errors of its own.

@@ -1,6 +1,7 @@
-//! The two rows below the header, on every tab. The first says how the visitors are, why, and which key
-//! helps. The second says what dropscale does. Each fact stands once, and whatever else is wrong is a
-//! count that leads to Why.
+//! The two rows below the header, on every tab. The first always starts with how the visitors are:
+//! failing, overloaded, slow, unknown or healthy. Then it says why, and which key helps. The second
+//! says what dropscale does, or else has a warning. Each fact stands once, and whatever else is wrong
+//! is a count that leads to Why.
 //!
 //! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists what
 //! is wrong, `taken_out` recalls a clone that is still out, `keys` names the key for a remedy, and
@@ -28,13 +29,15 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
-use self::action::Action;
+use self::action::{Action, Urgency};
+use self::news::Subject;
 use self::row::{Part, Priority, Row};
 use super::tab::Tab;
 use super::view::{Context, Target, View};
 use super::widgets::indented;
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::DropletId;
+use crate::util::amount::plural;
 
 const ROWS: u16 = 2;
 
@@ -84,38 +87,108 @@ pub fn draw_frozen(frame: &mut Frame, area: Rect, frozen: Viewpoint<'_>) {
     frame.render_widget(Paragraph::new(Vec::from(past::frozen_rows(frozen))), area);
 }
 
+/// Both rows, before they are fitted into the width.
+struct Headline {
+    first: Row,
+    second: Action,
+    /// Whether the first row tells of more than the load.
+    has_trouble: bool,
+    /// What neither row tells.
+    untold: Vec<News>,
+}
+
+impl Headline {
+    fn new(viewpoint: Viewpoint<'_>) -> Self {
+        let mut untold = News::beside_harm(viewpoint);
+        let lead = health::describe_trouble(viewpoint, &mut untold);
+        let action = Action::describe(viewpoint, lead.as_ref());
+        if let Some(lead) = lead {
+            return Self { first: lead.row, second: action, has_trouble: true, untold };
+        }
+
+        let second = action.find_warning(viewpoint, &mut untold).unwrap_or(action);
+        let mut first =
+            health::describe_calm(viewpoint, second.quotes_load || viewpoint.tab == Tab::Why);
+        if second.urgency == Urgency::Work {
+            add_remedy(&mut first, &untold, viewpoint);
+        }
+        Self { first, second, has_trouble: false, untold }
+    }
+
+    /// Returns the part that counts what neither row tells.
+    fn count_untold(&self, context: &Context) -> Part {
+        let count = self.untold.len();
+        let line = |words: String| Line::styled(words, context.theme().warning);
+        let part = if self.has_trouble {
+            Part::new(Priority::Key, line(format!("{count} more in Why")))
+        } else {
+            let warnings = plural(count, "warning");
+            let long = line(format!("{warnings} in Why"));
+            Part::new(Priority::Key, line(warnings)).or_longer(Priority::Low, long)
+        };
+
+        // The only droplet that is missing is named if there is room, because it explains the work.
+        match &self.untold[..] {
+            [only] if !self.has_trouble && only.subject == Subject::Outage => {
+                part.or_longer(Priority::Low, only.line(&only.brief, context, |_| None))
+            }
+            _ => part,
+        }
+    }
+}
+
+/// Names the key for a droplet whose warning is only counted, because work has the second row. A
+/// droplet that is off should not have to wait until its substitute serves.
+fn add_remedy(row: &mut Row, untold: &[News], viewpoint: Viewpoint<'_>) {
+    for warning in untold {
+        if let Some(key) = viewpoint.key_of_advice(&warning.solution, row)
+            && key.is_about_droplet()
+        {
+            row.add_right(key);
+            row.droplets.clone_from(&warning.droplets);
+            return;
+        }
+    }
+}
+
 /// Returns what the rows name. That does not depend on the width.
 pub fn named(viewpoint: Viewpoint<'_>) -> Named {
-    let lead = health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint));
-    let second = Action::describe(viewpoint, lead.as_ref()).row.named();
-    let first = lead.map_or_default(|lead| lead.row.named());
+    let headline = Headline::new(viewpoint);
+    let first = headline.first.named();
+    let second = headline.second.row.named();
     Named { keys: [first.keys, second.keys].concat(), subject: first.subject.or(second.subject) }
 }
 
 pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     let theme = viewpoint.context.theme();
     let width = usize::from(viewpoint.width);
-    let mut news = News::beside_harm(viewpoint);
-
-    let lead = health::describe_trouble(viewpoint, &mut news);
-    let mut action = Action::describe(viewpoint, lead.as_ref());
-    // A row has one subject, so beside work or a key, a past rejection is only counted.
-    if lead.is_none()
-        && action.is_idle()
-        && let Some(index) = news.iter().position(News::is_past_rejection)
-    {
-        action =
-            Action::calm(health::describe_news(&news.remove(index), viewpoint.of_second_row()));
-    }
-    let mut first = match lead {
-        Some(lead) => lead.row,
-        None => health::describe_calm(viewpoint, action.quotes_load || viewpoint.tab == Tab::Why),
-    };
-
-    let displaced_keys = first.take_unfitting_right(width);
-    let mut first = first.fit(width);
+    let headline = Headline::new(viewpoint);
+    let count = headline.count_untold(viewpoint.context);
+    let Headline { mut first, second: action, has_trouble, untold } = headline;
+    let second_width = viewpoint.second_width();
     let mut second = action.row;
+    let mut count = if untold.is_empty() || viewpoint.tab == Tab::Why { None } else { Some(count) };
+    let has_count = count.is_some();
+
+    // Beside the load, the first row has room for the key of a long warning, and for the count.
+    if !has_trouble {
+        if action.urgency == Urgency::Warning
+            && let Some(key) = second.take_unfitting_last(second_width)
+        {
+            first.add_right(key);
+        }
+        if let Some(count) = count.take() {
+            second.add_right(count);
+            if let Some(count) = second.take_unfitting_last(second_width) {
+                first.add_right(count);
+            }
+        }
+    }
+
+    let displaced_keys = if has_trouble { first.take_unfitting_right(width) } else { Vec::new() };
+    let mut first = first.fit(width);
     if action.is_calm
+        && has_trouble
         && let Some(rest) = first.split_off_overflow(viewpoint.width)
     {
         second = Row::new(Part::new(Priority::Always, rest));
@@ -127,11 +200,10 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
         second.add_right(key);
     }
 
-    let second_width = viewpoint.second_width();
-    if !news.is_empty() && viewpoint.tab != Tab::Why {
-        let count = Line::styled(format!("{} more in Why", news.len()), theme.warning);
-        second.add_right(Part::new(Priority::Key, count));
-    } else if action.has_reason && !has_displaced_key && !second.fits_whole(second_width) {
+    if let Some(count) = count {
+        second.add_right(count);
+    }
+    if action.has_reason && !has_count && !has_displaced_key && !second.fits_whole(second_width) {
         second.add_right(viewpoint.way_to_why("says why", Priority::Low));
     }
 

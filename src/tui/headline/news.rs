@@ -1,5 +1,5 @@
 //! All that is wrong with the cluster on the screen: its problems, and what only this interface knows.
-//! The headline tells the first, and Why lists them all.
+//! The headline tells the worst, and Why lists them all.
 
 use std::cmp::Reverse;
 use std::mem;
@@ -12,7 +12,7 @@ use crate::config::keymap::KeyAction;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Advice, DropletId, ReleaseState, advise, elapsed};
-use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
+use crate::model::findings::{CauseKind, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::LoadSource;
 use crate::tui::format::clock;
 use crate::tui::status::repeats_failure;
@@ -156,6 +156,22 @@ impl News {
             what = advise!("{}, and gets no requests", brief);
         }
 
+        if let [only] = &problem.findings[..]
+            && only.kind == FindingKind::Detached
+        {
+            brief = format!("{} is not behind the load balancer", only.name).into();
+        }
+
+        // A slow host is worth a warning before the visitors notice it.
+        let mut level = problem.level;
+        if problem.kind == NoticeKind::LikelyCause(CauseKind::Steal)
+            && context.harm().is_none()
+            && let Some(cause) = context.cause()
+        {
+            level = Level::Warning;
+            brief = cause.brief.clone().into();
+        }
+
         let droplets = droplets_of(problem, context);
         let mut solution = problem.solution.clone();
         let mut message = problem.message();
@@ -175,7 +191,7 @@ impl News {
             _ => problem.sequel.clone().map(Advice::from),
         };
         Self {
-            level: problem.level,
+            level,
             subject,
             sequel,
             droplets,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ratatui::style::Style;
 
-use super::action::Action;
+use super::action::{Action, Urgency};
 use super::harm::is_from_before_change;
 use super::health::Lead;
 use super::row::{Part, Priority, Row};
@@ -80,6 +80,7 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lea
     let shows_reason = !has_harm && !is_reason_told && viewpoint.tab != Tab::Why;
     let mut action = Action {
         is_calm: outlook.is_steady,
+        urgency: if lacks_droplets { Urgency::Shortage } else { Urgency::Routine },
         ..Action::busy(Row::titled(&outlook.title, outlook.style))
     };
     let mut key = outlook.key;

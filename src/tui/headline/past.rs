@@ -4,10 +4,8 @@
 use jiff::Timestamp;
 use ratatui::text::Line;
 
-use super::action::{self, Action};
-use super::news::News;
 use super::row::{Part, Priority, Row, title};
-use super::{Viewpoint, health};
+use super::{Headline, Viewpoint, action, health};
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::Metric;
 use crate::model::findings::Level;
@@ -134,12 +132,19 @@ fn find_trouble<'a>(at: Timestamp, context: &Context<'a>) -> Option<&'a str> {
 /// Puts the two usual rows into one: the trouble or the health, and then what is going on.
 fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
     let context = viewpoint.context;
-    let mut row = match health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint)) {
-        Some(mut lead) => {
-            action::add_briefly(&mut lead.row, context);
-            lead.row
+    let Headline { mut first, second, has_trouble, .. } = Headline::new(viewpoint);
+    let mut row = if has_trouble {
+        action::add_briefly(&mut first, context);
+        first
+    } else if second.is_idle() {
+        let is_load_quoted = false;
+        health::describe_calm(viewpoint, is_load_quoted)
+    } else {
+        let mut row = second.row.after(health::start_calm(context));
+        for key in first.take_right() {
+            row.add_right(key);
         }
-        None => describe_calm_present(viewpoint),
+        row
     };
 
     // A replay refuses every change, because its droplets may be gone.
@@ -147,13 +152,4 @@ fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
         row.take_right();
     }
     row
-}
-
-fn describe_calm_present(viewpoint: Viewpoint<'_>) -> Row {
-    let action = Action::describe(viewpoint, None);
-    if action.is_idle() {
-        let is_load_quoted = false;
-        return health::describe_calm(viewpoint, is_load_quoted);
-    }
-    action.row.after(health::start_calm(viewpoint.context))
 }

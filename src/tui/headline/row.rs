@@ -61,6 +61,11 @@ impl Part {
         self
     }
 
+    /// Returns true if the part advises a key for a certain droplet.
+    pub fn is_about_droplet(&self) -> bool {
+        self.keys.iter().any(|key| key.droplet.is_some())
+    }
+
     /// Returns the part for a key: `D takes it out`.
     pub fn of_key(key: &str, effect: &str, theme: &Theme) -> Self {
         Self::new(Priority::Key, key_hint(key, effect, theme))
@@ -141,7 +146,19 @@ impl Row {
         self.arrange(&longest).width() <= width
     }
 
+    /// Takes away the last part if it stands at the right end and does not fit, and returns it.
+    pub fn take_unfitting_last(&mut self, width: usize) -> Option<Part> {
+        let is_shown = self.choose_forms(width).last()?.is_some();
+        let (_, part) = self.parts.pop_if(|(side, _)| *side == Side::Right && !is_shown)?;
+        Some(part)
+    }
+
     pub fn fit(&self, width: usize) -> FittedRow {
+        self.arrange(&self.choose_forms(width))
+    }
+
+    /// Returns the form of each part, or `None` for a part that has no room.
+    fn choose_forms(&self, width: usize) -> Vec<Option<&Line<'static>>> {
         let mut offers = Vec::new();
         for (index, (_, part)) in self.parts.iter().enumerate() {
             offers.extend(part.forms.iter().map(|(priority, form)| (*priority, index, form)));
@@ -155,7 +172,7 @@ impl Row {
                 chosen[index] = previous;
             }
         }
-        self.arrange(&chosen)
+        chosen
     }
 
     fn arrange(&self, chosen: &[Option<&Line<'static>>]) -> FittedRow {

@@ -6,6 +6,7 @@ pub(super) mod connecting;
 pub(super) mod figures;
 pub(super) mod health;
 pub(super) mod removal;
+pub(super) mod visitors;
 pub(super) mod waiting;
 
 use std::cmp::Reverse;
@@ -25,7 +26,10 @@ use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 use crate::util::amount::plural;
 use autoscaling::Autoscaling;
-use health::{is_backing_off, is_need_met_by_release, is_need_met_by_return, outdated_for, release_trouble};
+use health::{
+    is_backing_off, is_need_met_by_release, is_need_met_by_return, outdated_for, release_trouble,
+};
+use visitors::Condition;
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,15 +105,6 @@ impl Status {
 
     /// Describes how a cluster is.
     pub fn of_cluster(context: &Context) -> Self {
-        Self::of_cluster_with(context, &context.problems())
-    }
-
-    /// Describes a cluster without its problems, which the caller shows itself.
-    pub(super) fn of_cluster_without_problems(context: &Context) -> Self {
-        Self::of_cluster_with(context, &ProblemList::default())
-    }
-
-    fn of_cluster_with(context: &Context, problems: &ProblemList) -> Self {
         let cluster = context.cluster;
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::of_failure(kind);
@@ -130,7 +125,7 @@ impl Status {
                 _ => {}
             }
         }
-        Self::of_running_cluster(context, &observation.members, problems)
+        Self::of_running_cluster(context, &observation.members, &context.problems())
     }
 
     fn of_running_cluster(context: &Context, members: &[Member], problems: &ProblemList) -> Self {
@@ -151,7 +146,9 @@ impl Status {
         // In a configured cluster, the others may be starting or leaving.
         let is_known_healthy =
             healthy == members.len() || (healthy > 0 && context.cluster.group.is_none());
-        let is_proven = is_known_healthy && !has_unknown_errors(context);
+        let is_proven = is_known_healthy
+            && matches!(Condition::of(context), Condition::Healthy)
+            && !has_unknown_errors(context);
         Self::new(Level::Done, if is_proven { "healthy" } else { "running" })
     }
 
@@ -169,6 +166,9 @@ impl Status {
             troubles.push((Rank::Harm, Self::of_harm(harm)));
         } else if context.log_finding().is_some() {
             troubles.push((Rank::Harm, Self::new(Level::Error, "errors")));
+        } else if let Condition::Overloaded(_) = Condition::of(context) {
+            let status = Self::new(Level::Warning, "overloaded").or_short("overload");
+            troubles.push((Rank::Harm, status));
         }
         if let Some(trouble) = release_trouble(cluster) {
             troubles.push((Rank::Release, Self::new(Level::Warning, trouble).or_short("release")));
@@ -250,6 +250,11 @@ impl Status {
             Stage::Off => stage(Level::Error),
         }
     }
+}
+
+/// Returns true if the cluster needs droplets that nothing will add.
+pub(super) fn stays_short_of_droplets(context: &Context) -> bool {
+    needs_droplets(context) && is_stuck(context.cluster)
 }
 
 fn needs_droplets(context: &Context) -> bool {

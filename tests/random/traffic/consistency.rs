@@ -64,7 +64,7 @@ fn find_contradiction(
 
     let title = headline.split("  ").next().unwrap();
     let is_slow = title == "! Slow" || title.starts_with("! Slow, ");
-    let is_overloaded = title.starts_with("! Overloaded");
+    let is_overloaded = title.starts_with("! Overloaded, ");
     let has_errors =
         title.contains('%') && (title.ends_with(" fail") || title.ends_with(" unanswered"));
     let is_down = title == "✗ Down";

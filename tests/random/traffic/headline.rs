@@ -8,6 +8,7 @@ use regex::Regex;
 use super::causes::draw_with_incident;
 use super::outputs::{Moment, moments};
 use crate::random::seeds::{chosen_seeds, try_seeds};
+use crate::tui::screen::visitors::Visitors;
 
 /// Three samples, less the minute in which the cause was dropped.
 const REST_MINUTES: usize = 5;
@@ -36,6 +37,9 @@ impl Reader {
     }
 
     fn flaw(&self, headline: &str) -> Option<&'static str> {
+        if headline.lines().next().and_then(Visitors::read).is_none() {
+            return Some("does not start with how the visitors are");
+        }
         if self.cut.is_match(headline) {
             return Some("is cut off");
         }
@@ -91,7 +95,10 @@ fn try_headline(seed: u64) -> Option<String> {
 
     let cause_of_harm = |(moment, headline): (&Moment, &String)| {
         // Steal is also named while visitors are fine.
-        if headline.contains("Slow droplet") {
+        if matches!(
+            Visitors::read(headline.lines().next()?)?,
+            Visitors::Healthy | Visitors::Unknown
+        ) {
             None
         } else {
             CommandOutputs::cause_in(&moment.0).map(gist)
@@ -106,9 +113,10 @@ fn try_headline(seed: u64) -> Option<String> {
 #[test]
 fn the_checks_find_what_they_look_for() {
     let reader = Reader::new();
-    assert_eq!(reader.flaw("12% fail  web1, web2 … web9 may be failing\n  Keeping 9"), None);
-    assert!(reader.flaw("12% fail\n  12% of the requests fail").is_some());
-    assert!(reader.flaw("12% fail  All droplets se…\n  Keeping 9").is_some());
+    assert_eq!(reader.flaw("✗ 12% fail  web1, web2 … web9 may be failing\n  Keeping 9"), None);
+    assert!(reader.flaw("✗ 12% fail\n  12% of the requests fail").is_some());
+    assert!(reader.flaw("✗ 12% fail  All droplets se…\n  Keeping 9").is_some());
+    assert!(reader.flaw("! web001 runs another version\n  Keeping 9").is_some());
 
     let causes = |text: &str| -> Vec<_> { text.chars().map(|it| Some(it.to_string())).collect() };
     assert_eq!(early_return(&causes("aabba")), Some(4));

@@ -176,7 +176,7 @@ fn a_global_load_balancer_is_not_called_idle_and_has_no_known_price() {
         assert!(!page.text().contains("still billed"), "{}", page.text());
         page.keys("G\r");
         page.expect("account / world");
-        page.expect("○ Global");
+        page.expect("○ Unknown  Global load balancer");
         let (code, text) = account.run("cost --cluster world");
         assert!(code == 0 && text.contains("global load balancer     unknown"), "{text}");
     }

@@ -178,7 +178,7 @@ fn a_refresh_that_does_not_return_ends_healthy() {
     let mut screen = small(Fixture::new(3));
     let overdue = fixtures::now() - Duration::from_secs(6);
     screen.update(|state| state.clusters[0].next_refresh = Some(overdue));
-    assert!(row(&screen, 1).starts_with("! Outdated"), "{}", screen.text());
+    assert!(row(&screen, 1).starts_with("! Unknown  Outdated"), "{}", screen.text());
 }
 
 #[test]
@@ -336,12 +336,15 @@ fn the_column_of_outbound_traffic_stays_between_two_reads() {
 #[test]
 fn a_load_below_its_target_is_not_called_too_few_droplets() {
     let peaks = [[(15.0, 150.0), (85.0, 150.0)]; 6].concat();
-    for (cpu_percent, title) in [(58.0, "! Low reserve"), (75.0, "! Too few droplets")] {
+    for (cpu_percent, status) in [(58.0, "! low reserve"), (75.0, "! too few droplets")] {
         let samples = [&peaks[..], &[(cpu_percent, 150.0); 2]].concat();
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| *state = with_targets(Fixture::new(3).max(3), &samples));
-        assert!(row(&screen, 1).starts_with(title), "{}", screen.text());
+        assert!(row(&screen, 1).starts_with("● Healthy"), "{}", screen.text());
+        assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
         assert_eq!(row(&screen, 2).contains("for peaks"), cpu_percent < 60.0, "{}", screen.text());
+        screen.keys("Z");
+        assert!(row(&screen, 0).contains(status), "{}", screen.text());
     }
 }
 

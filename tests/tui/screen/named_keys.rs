@@ -182,13 +182,13 @@ fn nothing_is_advised_for_a_droplet_that_an_operation_works_on() {
         });
         screen
     };
-    powering_on(clone(1)).expect("C replaces it");
+    powering_on(clone(1)).expect("C replaces web002");
 
     let mut screen = powering_on(clone(2));
     assert_eq!(screen.app.advised_keys(), []);
-    for tab in ["", "w"] {
+    for (tab, warning) in [("", "1 warning"), ("w", "web002 fails")] {
         screen.keys(tab);
-        screen.expect("web002 fails");
+        screen.expect(warning);
         screen.expect_absent("replace");
     }
 }
@@ -594,4 +594,22 @@ fn the_header_only_names_the_trouble_while_the_headline_does_not_show_the_presen
     screen.keys("?");
     screen.expect_absent("health check");
     assert!(has_word(&screen), "{}", screen.text());
+}
+
+#[test]
+fn a_droplet_that_is_out_for_its_reboot_is_not_missing() {
+    for is_planned in [false, true] {
+        let mut screen = Screen::new(Fixture::new(4).manual());
+        screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = 4);
+        lock_elsewhere(&mut screen);
+        observe(&mut screen, |seen| {
+            lose_balancer(&mut seen.members[2]);
+            if is_planned {
+                seen.members[2].droplet.tags.push("dropscale-rolling".to_owned());
+            }
+        });
+        // The header has the status while the headline stands still.
+        screen.keys("Z");
+        assert_eq!(screen.text().contains("too few"), !is_planned, "{}", screen.text());
+    }
 }

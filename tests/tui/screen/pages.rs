@@ -144,9 +144,13 @@ fn late_data_says_how_old_it_is() {
 #[test]
 fn an_outage_of_the_api_keeps_the_last_data_and_says_so() {
     let screen = Screen::new(Fixture::new(3).api_down());
-    for text in
-        ["data from 2m ago", "✗ No connection", "HTTP 503", "Next attempt at 12:00:25", "web001"]
-    {
+    for text in [
+        "data from 2m ago",
+        "✗ Unknown  No connection",
+        "HTTP 503",
+        "Next attempt at 12:00:25",
+        "web001",
+    ] {
         screen.expect(text);
     }
 }

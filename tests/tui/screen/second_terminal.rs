@@ -246,7 +246,8 @@ async fn a_typo_in_one_of_two_load_balancers_is_the_news_and_no_outage() {
         let mut bench =
             cluster(1, "load_balancer.name = 'public-lb'\nload_balancer.second = 'internal-lb'");
         Arc::make_mut(&mut bench.spec).load_balancer = meant.replace('-', "_");
-        let overview = Watcher::open(&bench, "").await;
+        let mut overview = Watcher::open(&bench, "").await;
+        overview.screen.resize(120, 36);
         overview.screen.expect(&format!("set load_balancer = {meant:?}"));
         overview.screen.expect_absent("Down");
         overview.screen.expect_absent("down: 0 of");
