@@ -77,7 +77,7 @@ impl When {
             }
             let day = if purpose == TimeUse::Since { "yesterday" } else { "tomorrow" };
             format!(
-                "{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"2026-11-28 \
+                "{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"YYYY-MM-DD \
                  06:00 UTC\""
             )
         })?;

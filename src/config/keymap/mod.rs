@@ -60,6 +60,8 @@ pub(crate) struct Binding {
     pub group: &'static str,
     /// What the help and the documentation add to the label of the action. It may be empty.
     detail: &'static str,
+    /// Other words by which the palette finds the action. They are never shown.
+    pub synonyms: &'static [&'static str],
     /// Whether the keys are from the configuration.
     pub is_custom: bool,
     /// The key that triggers this action, whatever is configured.

@@ -52,12 +52,18 @@ const fn bind(
         contexts,
         group: heading,
         detail,
+        synonyms: &[],
         is_custom: false,
         fixed_key: None,
     }
 }
 
 impl Binding {
+    const fn or_called(mut self, synonyms: &'static [&'static str]) -> Self {
+        self.synonyms = synonyms;
+        self
+    }
+
     const fn with_fixed_key(mut self, key: Key) -> Self {
         self.fixed_key = Some(key);
         self
@@ -79,15 +85,18 @@ pub(super) const BINDINGS: &[Binding] = &[
         &[ch('p')],
         TABS,
         "metrics and programs, over SSH",
-    ),
-    bind("logs", KeyAction::Logs, &[ch('T')], TABS, "all, of a droplet, or of an event"),
+    )
+    .or_called(&["top", "processes", "htop"]),
+    bind("logs", KeyAction::Logs, &[ch('T')], TABS, "all, of a droplet, or of an event")
+        .or_called(&["tail", "errors", "requests", "block", "ban"]),
     bind(
         "events",
         KeyAction::Page(PageName::Events),
         &[ch('e')],
         TABS,
         "what happened, with charts",
-    ),
+    )
+    .or_called(&["history", "incidents", "audit", "timeline"]),
     bind(
         "release",
         KeyAction::Page(PageName::Release),
@@ -95,17 +104,20 @@ pub(super) const BINDINGS: &[Binding] = &[
         TABS,
         "the progress of a new version",
     ),
-    bind("why", KeyAction::Page(PageName::Why), &[ch('w')], TABS, "the decision, and all problems"),
+    bind("why", KeyAction::Page(PageName::Why), &[ch('w')], TABS, "the decision, and all problems")
+        .or_called(&["health", "problems", "warnings", "explain", "capacity"]),
     bind("previous_tab", KeyAction::PreviousTab, &[ch('<')], TABS, "show the previous one"),
     bind("next_tab", KeyAction::NextTab, &[ch('>')], TABS, "show the next one"),
-    bind("scale_up", KeyAction::Operate(KeyOperation::Up), &[ch('u')], SCALING, "add a droplet"),
+    bind("scale_up", KeyAction::Operate(KeyOperation::Up), &[ch('u')], SCALING, "add a droplet")
+        .or_called(&["grow", "increase", "create"]),
     bind(
         "scale_down",
         KeyAction::Operate(KeyOperation::Down),
         &[ch('d')],
         SCALING,
         "remove the selected clone first",
-    ),
+    )
+    .or_called(&["shrink", "decrease", "delete", "destroy", "kill", "terminate"]),
     bind("remove", KeyAction::Operate(KeyOperation::Down), &[], SCALING, "remove a droplet"),
     bind(
         "detach",
@@ -113,21 +125,24 @@ pub(super) const BINDINGS: &[Binding] = &[
         &[ch('D')],
         SCALING,
         "send the droplet no requests",
-    ),
+    )
+    .or_called(&["drain", "disable", "cordon", "isolate", "maintenance"]),
     bind(
         "attach",
         KeyAction::Operate(KeyOperation::Attach),
         &[ch('A')],
         SCALING,
         "send the droplet requests again",
-    ),
+    )
+    .or_called(&["enable", "uncordon", "undo", "restore"]),
     bind(
         "power_on",
         KeyAction::Operate(KeyOperation::PowerOn),
         &[ch('P')],
         SCALING,
         "start a droplet that is off",
-    ),
+    )
+    .or_called(&["boot", "wake"]),
     bind(
         "reboot",
         KeyAction::Operate(KeyOperation::Reboot),
@@ -149,11 +164,15 @@ pub(super) const BINDINGS: &[Binding] = &[
         SCALING,
         "reboot by cutting the power",
     ),
-    bind("replace", KeyAction::Replace, &[ch('C')], SCALING, "swap the clone for a new one"),
+    bind("replace", KeyAction::Replace, &[ch('C')], SCALING, "swap the clone for a new one")
+        .or_called(&["delete", "destroy", "kill", "terminate", "rebuild", "recreate"]),
     bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "start, stop or pause it"),
-    bind("limits", KeyAction::Limits, &[ch('L')], SCALING, "change them everywhere for a while"),
-    bind("new_release", KeyAction::NewRelease, &[ch('N')], SCALING, "release a snapshot"),
-    bind("take_back", KeyAction::RollBack, &[ch('t')], SCALING, "return to the previous version"),
+    bind("limits", KeyAction::Limits, &[ch('L')], SCALING, "change them everywhere for a while")
+        .or_called(&["minimum", "maximum", "schedule", "sale"]),
+    bind("new_release", KeyAction::NewRelease, &[ch('N')], SCALING, "release a snapshot")
+        .or_called(&["deploy", "ship", "publish", "upgrade"]),
+    bind("take_back", KeyAction::RollBack, &[ch('t')], SCALING, "return to the previous version")
+        .or_called(&["rollback", "undo", "revert", "downgrade"]),
     bind(
         "open",
         KeyAction::Open,
@@ -169,7 +188,8 @@ pub(super) const BINDINGS: &[Binding] = &[
         "go back, or clear the filter or marks",
     )
     .with_fixed_key(key(KeyCode::Esc)),
-    bind("filter", KeyAction::Filter, &[ch('/')], VIEW, "search the list"),
+    bind("filter", KeyAction::Filter, &[ch('/')], VIEW, "search the list")
+        .or_called(&["find", "grep"]),
     bind("sort", KeyAction::Sort, &[ch('s')], VIEW, "order the droplets"),
     bind("columns", KeyAction::Columns, &[], VIEW, "choose what the table shows"),
     bind("stop_live", KeyAction::StopLive, &[], VIEW, "stop reading live metrics"),
@@ -184,7 +204,8 @@ pub(super) const BINDINGS: &[Binding] = &[
         VIEW,
         "hold the display, or let it follow",
     ),
-    bind("ssh", KeyAction::Ssh, &[ch('S')], DATA, "open an SSH session to the droplet"),
+    bind("ssh", KeyAction::Ssh, &[ch('S')], DATA, "open an SSH session to the droplet")
+        .or_called(&["login", "console", "terminal"]),
     bind("log_errors", KeyAction::OnlyErrors, &[ch('E')], DATA, "show only those in the logs"),
     bind("log_droplet", KeyAction::LogDroplet, &[ch('O')], DATA, "show only its logs"),
     bind(
@@ -196,7 +217,8 @@ pub(super) const BINDINGS: &[Binding] = &[
     ),
     bind("log_lines", KeyAction::LogLines, &[ch('z')], DATA, "fill the page with log lines"),
     bind("copy", KeyAction::Copy, &[ch('y')], DATA, "the IP address, event or log line"),
-    bind("export", KeyAction::Export, &[ch('x')], DATA, "this page, or an incident's report"),
+    bind("export", KeyAction::Export, &[ch('x')], DATA, "this page, or an incident's report")
+        .or_called(&["download", "csv", "postmortem"]),
     bind("move_up", KeyAction::Up, &[UP, ch('k')], MOVE, "the previous row or chart"),
     bind("move_down", KeyAction::Down, &[DOWN, ch('j')], MOVE, "the next row or chart"),
     bind(

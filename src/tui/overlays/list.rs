@@ -26,6 +26,8 @@ pub enum Typed {
     Invalid(String),
     /// A command whose snapshot is not known. The text denies its name.
     UnknownSnapshot(String),
+    /// A word for something that has no entry. The text says where that is, below any matches.
+    Hint(String),
     OnlyFilter,
 }
 
@@ -49,6 +51,7 @@ enum Match {
     StartOfName,
     Suggestion,
     Words,
+    Synonym,
 }
 
 /// What it costs to choose an entry of the palette by mistake, after one or two letters.
@@ -67,6 +70,8 @@ pub struct ListEntry {
     pub detail: String,
     /// The name by which the palette ranks the entry. Without one, it uses the detail.
     pub name: Option<&'static str>,
+    /// Hidden words that also find the entry, after all entries that show the word.
+    pub synonyms: &'static [&'static str],
     /// Returns whether the entry is checked. Choosing an entry without a check closes the list.
     pub is_on: Option<Check>,
     pub risk: Risk,
@@ -87,6 +92,7 @@ impl ListEntry {
             label: label.into(),
             detail: detail.into(),
             name: None,
+            synonyms: &[],
             is_on: None,
             risk: Risk::Harmless,
             line: None,
@@ -100,8 +106,19 @@ impl ListEntry {
     }
 
     fn contains_words(&self, text: &str) -> bool {
-        let searched = format!("{} {}", self.label, self.detail).to_lowercase();
-        text.split_whitespace().all(|word| searched.contains(word))
+        text.split_whitespace().all(|word| self.shows(word))
+    }
+
+    fn shows(&self, word: &str) -> bool {
+        format!("{} {}", self.label, self.detail).to_lowercase().contains(word)
+    }
+
+    /// Returns true if the entry shows each word of the text, or has a synonym that starts with it.
+    fn is_meant_by(&self, text: &str) -> bool {
+        text.split_whitespace().all(|word| {
+            let is_telling = word.len() >= TELLING_LETTERS;
+            self.shows(word) || (is_telling && self.synonyms.iter().any(|it| it.starts_with(word)))
+        })
     }
 
     /// Ranks an entry of the palette by how well the typed text matches its name.
@@ -182,10 +199,15 @@ impl List {
 
         let mut matches = Vec::new();
         for (index, entry) in (0..).zip(&self.entries) {
-            if !entry.contains_words(&text) || entry.line.as_ref() == Some(&text) {
+            if !entry.is_meant_by(&text) || entry.line.as_ref() == Some(&text) {
                 continue;
             }
-            if self.parser.is_none() {
+            if !entry.contains_words(&text) {
+                // A synonym must not hide why a command is refused.
+                if !matches!(self.typed, Typed::Invalid(_) | Typed::UnknownSnapshot(_)) {
+                    matches.push((Match::Synonym, index));
+                }
+            } else if self.parser.is_none() {
                 matches.push((Match::Words, index));
             } else if let Some(rank) = entry.rank(text.trim()) {
                 matches.push((rank, index));
@@ -230,9 +252,9 @@ impl List {
 
         // An entry that only changes the text must not hide what is wrong with it.
         let only_fills = |index: &u64| self.entry(*index).is_some_and(|it| it.line.is_some());
-        if matches.iter().all(only_fills) {
+        if matches.iter().all(only_fills) || matches!(self.typed, Typed::Hint(_)) {
             let text = match &self.typed {
-                Typed::Invalid(reason) => reason.as_str(),
+                Typed::Invalid(text) | Typed::Hint(text) => text.as_str(),
                 Typed::UnknownSnapshot(denial) => self.snapshots.qualify(denial, context),
                 _ if matches.is_empty() => "No match",
                 _ => return,

@@ -8,6 +8,7 @@ mod editor;
 mod event;
 mod filter;
 mod help;
+mod hints;
 mod init;
 mod limits;
 mod list;

@@ -4,11 +4,12 @@
 use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
 use super::confirm::{confirm_change, confirm_replacement};
+use super::hints::find_hint;
 use super::list::{Risk, Typed};
 use super::setting::{SettingAnswer, explain_setting};
 use super::suggestions::{describe_command, listed_commands, suggest};
 use super::{Confirm, List, ListEntry, Question, ResizeDialog, edit_config};
-use crate::config::keymap::{Binding, KeyAction, KeyContext};
+use crate::config::keymap::{Binding, KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, elapsed, format_duration};
@@ -37,8 +38,15 @@ pub fn palette(context: &Context) -> List {
         let detail = format!("{}  {}", binding.name, keymap.format_keys(binding));
         let label = describe_binding(binding, context);
         let entry = ListEntry::new(label, detail, move || vec![Effect::Press(action)]);
-        entries.push(ListEntry { name: Some(binding.name), risk: risk_of(binding), ..entry });
+        let synonyms = if acts_without_asking(binding, context) { &[] } else { binding.synonyms };
+        entries.push(ListEntry {
+            name: Some(binding.name),
+            synonyms,
+            risk: risk_of(binding),
+            ..entry
+        });
     }
+    entries.extend(stop_entry(context));
     for (name, range) in Settings::RANGES {
         let label = format!("Show the last {name}");
         let detail = format!("range {name}");
@@ -60,12 +68,33 @@ pub fn palette(context: &Context) -> List {
     list.with_parser(parse_typed).with_suggestions(suggest, context)
 }
 
+/// Returns the entry that leads to the end of a running series.
+fn stop_entry(context: &Context) -> Option<ListEntry> {
+    context.cluster.running_series()?;
+    let press = || vec![Effect::Press(KeyAction::Operate(KeyOperation::Reboot))];
+    Some(ListEntry {
+        name: Some("stop"),
+        synonyms: &["cancel", "withdraw", "abort"],
+        risk: Risk::Change,
+        ..ListEntry::new("Stop the series after this step", "asks first", press)
+    })
+}
+
 /// Returns the label of a binding. A key that stops autoscaling at once says only that.
 fn describe_binding(binding: &Binding, context: &Context) -> String {
     if binding.action == KeyAction::ToggleAuto && stops_without_asking(context.cluster) {
         return format!("{}: turn it off here", binding.action.title());
     }
     binding.description()
+}
+
+/// Returns true for an action that changes something at once, which a guessed word must not do.
+fn acts_without_asking(binding: &Binding, context: &Context) -> bool {
+    match binding.action {
+        KeyAction::ToggleAuto => stops_without_asking(context.cluster),
+        KeyAction::RollBack => context.cluster.release_after_snapshot().is_some(),
+        _ => binding.is_demo() || matches!(binding.action, KeyAction::Quit | KeyAction::Suspend),
+    }
 }
 
 fn risk_of(binding: &Binding) -> Risk {
@@ -118,7 +147,9 @@ fn parse_typed(line: &str, context: &Context) -> Typed {
             Some(entry) => Typed::Command(entry),
             None => Typed::OnlyFilter,
         },
-        Err(CommandError::Unknown) => Typed::OnlyFilter,
+        Err(CommandError::Unknown) => {
+            find_hint(line, context).map_or(Typed::OnlyFilter, Typed::Hint)
+        }
         Err(CommandError::UnknownSnapshot(denial)) => Typed::UnknownSnapshot(denial),
         Err(CommandError::Unusable(text) | CommandError::Refused(text)) => Typed::Invalid(text),
     }

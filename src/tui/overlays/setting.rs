@@ -3,7 +3,7 @@
 
 use super::edit_config;
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::config::{Config, Origin};
+use crate::config::{Config, Origin, Setting};
 use crate::model::cluster::Metric;
 use crate::tui::command::parse_limit;
 use crate::tui::status::autoscaling::other_scaler;
@@ -61,7 +61,13 @@ fn explain_target(metric: Metric, value: &str, context: &Context) -> SettingAnsw
         return SettingAnswer::Text(text);
     }
 
-    let advice = describe_change(&format!("target.{}", metric.key()), &target.to_string(), context);
+    let key = format!("target.{}", metric.key());
+    let is_in_use = context.cluster.policy.targets.get(&metric) == Some(&target);
+    let advice = if is_in_use && other_scaler(context.cluster).is_none() {
+        describe_no_change(&key, &target.to_string())
+    } else {
+        describe_change(&key, &target.to_string(), context)
+    };
     // A backtest replays the requests of a load balancer.
     if metric == Metric::Cpu && target >= 1.0 && context.cluster.spec.has_load_balancer() {
         return SettingAnswer::CpuTarget { percent: target, advice };
@@ -84,6 +90,10 @@ fn find_metric(name: &str, context: &Context) -> Option<Metric> {
     metrics.find(|metric| metric.own_kind().is_none() && metric.key() == name)
 }
 
+fn describe_no_change(key: &str, value: &str) -> String {
+    format!("{key} is {value} already, so there is nothing to change.")
+}
+
 fn describe_change(key: &str, value: &str, context: &Context) -> String {
     let name = &context.cluster.spec.name;
     let line = format!("\n\n  {key} = {value}");
@@ -95,12 +105,17 @@ fn describe_change(key: &str, value: &str, context: &Context) -> String {
     let Some(config) = context.config else {
         return format!("Set this in your configuration file, under [clusters.{name}]:{line}");
     };
+    let setting = find_setting(key, name, config);
+    if setting.is_some_and(|it| it.value == value) {
+        return describe_no_change(key, value);
+    }
+
     let mut editor = String::new();
     if edit_config(context).is_ok() {
         let palette = context.first_key(KeyContext::Page, KeyAction::Palette);
         editor = format!("\n\n`{palette}config` opens the file.");
     }
-    match (find_origin(key, name, config), &config.file) {
+    match (setting.map(|it| &it.origin), &config.file) {
         // The line can be in a table such as `[clusters.web.target]`, where it has a shorter name.
         (Some(Origin::File(place)), _) if key.contains('.') => {
             let (number, file) = (place.line, &place.file);
@@ -121,7 +136,7 @@ fn describe_change(key: &str, value: &str, context: &Context) -> String {
     }
 }
 
-fn find_origin<'a>(key: &str, cluster: &str, config: &'a Config) -> Option<&'a Origin> {
+fn find_setting<'a>(key: &str, cluster: &str, config: &'a Config) -> Option<&'a Setting> {
     let cluster = config.clusters.iter().find(|other| other.spec.name == cluster)?;
-    Some(&cluster.settings.iter().find(|setting| setting.key == key)?.origin)
+    cluster.settings.iter().find(|setting| setting.key == key)
 }

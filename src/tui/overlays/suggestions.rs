@@ -4,18 +4,26 @@
 use super::ListEntry;
 use crate::tui::view::Context;
 
-/// The commands that no key stands for: what they do, and the start of their line.
-const COMMANDS: [(&str, &str); 10] = [
-    ("Run a command on the marked droplets", "run "),
-    ("Run a command on one droplet after another, to update them", "run --rolling "),
-    ("Reboot all droplets in turn", "reboot --all"),
-    ("Check the cluster and its setup", "doctor"),
-    ("Compare CPU targets on past traffic, with their costs", "backtest"),
-    ("Try another target", "target "),
-    ("Edit the configuration", "config"),
-    ("Show this month's bill", "cost"),
-    ("Show the settings in use", "info"),
-    ("List the addresses of the droplets", "hosts"),
+/// The commands that no key stands for: what they do, the start of their line, and their synonyms.
+const COMMANDS: [(&str, &str, &[&str]); 10] = [
+    ("Run a command on the marked droplets", "run ", &["execute"]),
+    (
+        "Run a command on one droplet after another, to update them",
+        "run --rolling ",
+        &["upgrade", "patch", "apt"],
+    ),
+    ("Reboot all droplets in turn", "reboot --all", &["restart"]),
+    ("Check the cluster and its setup", "doctor", &["health", "diagnose", "troubleshoot"]),
+    ("Compare CPU targets on past traffic, with their costs", "backtest", &["simulate", "savings"]),
+    ("Try another target", "target ", &["threshold"]),
+    (
+        "Edit the configuration",
+        "config",
+        &["settings", "schedule", "alerts", "notify", "notifications", "budget"],
+    ),
+    ("Show this month's bill", "cost", &["price", "budget", "invoice", "spending", "money"]),
+    ("Show the settings in use", "info", &[]),
+    ("List the addresses of the droplets", "hosts", &["inventory"]),
 ];
 
 /// The commands whose arguments are droplets, and those whose arguments are snapshots.
@@ -28,15 +36,17 @@ const MAX_LINES: usize = 5;
 const MAX_NAMES: usize = 100;
 
 pub fn describe_command(name: &str) -> Option<&'static str> {
-    COMMANDS.into_iter().find(|(_, line)| *line == name).map(|(label, _)| label)
+    COMMANDS.into_iter().find(|(_, line, _)| *line == name).map(|(label, ..)| label)
 }
 
 pub fn listed_commands(context: &Context) -> Vec<ListEntry> {
     let is_watched = context.cluster.group.is_some();
     let works_here = |line: &str| !is_watched || matches!(line, "backtest" | "cost" | "hosts");
-    let commands = COMMANDS.into_iter().filter(|(_, line)| works_here(line));
-    let mut entries: Vec<ListEntry> =
-        commands.map(|(label, line)| ListEntry::filling(label, line.trim_end(), line)).collect();
+    let commands = COMMANDS.into_iter().filter(|(_, line, _)| works_here(line));
+    let mut entries = Vec::new();
+    for (label, line, synonyms) in commands {
+        entries.push(ListEntry { synonyms, ..ListEntry::filling(label, line.trim_end(), line) });
+    }
     if context.last_output.is_some() {
         entries.push(ListEntry::filling("Show the last output again", "output", "output"));
     }

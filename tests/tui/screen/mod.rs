@@ -35,6 +35,7 @@ pub mod log_summary;
 mod logs;
 mod named_keys;
 mod pages;
+mod palette_words;
 mod pane;
 mod paste;
 mod patch_day;
@@ -53,6 +54,7 @@ mod start_time;
 mod story;
 mod tabs;
 mod typing;
+pub mod visitors;
 mod why;
 mod words;
 

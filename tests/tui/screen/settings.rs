@@ -64,3 +64,15 @@ fn an_impossible_value_gets_no_line() {
         screen.expect(answer);
     }
 }
+
+#[test]
+fn a_line_that_has_the_value_is_not_to_be_changed() {
+    let mut screen = configured();
+    screen.keys(":max 9");
+    screen.expect("max is 9 already");
+
+    let mut screen = configured();
+    pane::start(&mut screen, ":target 60");
+    screen.expect("target.cpu is 60 already");
+    screen.expect_absent("Change line");
+}
