@@ -47,6 +47,8 @@ pub struct JobScope {
     pub config: Option<Arc<Config>>,
     /// The other machine that scales the cluster, if there is one.
     pub other_scaler: Option<String>,
+    /// The key of the palette, if commands that change the cluster can be typed there.
+    pub palette_key: Option<String>,
     /// The columns of the pane.
     pub width: u16,
 }

@@ -184,10 +184,7 @@ impl<'a> Context<'a> {
 
     fn palette_line(&self, remedy: &Remedy) -> Option<String> {
         let command = &remedy.in_shell().arguments()?;
-        let key = self.first_key(KeyContext::Page, KeyAction::Palette);
-        if key.is_empty() || !self.can_change() {
-            return None;
-        }
+        let key = self.palette_key()?;
         // The palette says why a command is refused at the moment.
         match (self.parse_command)(command, self) {
             Ok(_) | Err(CommandError::Refused(_) | CommandError::UnknownSnapshot(_)) => {
@@ -195,6 +192,12 @@ impl<'a> Context<'a> {
             }
             Err(CommandError::Unknown | CommandError::Unusable(_)) => None,
         }
+    }
+
+    /// Returns the key of the palette, if commands that change the cluster can be typed there.
+    pub(super) fn palette_key(&self) -> Option<String> {
+        let key = self.first_key(KeyContext::Page, KeyAction::Palette);
+        if key.is_empty() || !self.can_change() { None } else { Some(key) }
     }
 
     fn can_change(&self) -> bool {

@@ -51,6 +51,10 @@ pub struct Session {
     pub dry_run: bool,
     /// Flags to append to suggested commands, so that they reach the same cluster.
     pub command_flags: ClusterFlags,
+    /// The key of the palette, if the output goes to the pane of the interface.
+    pub(crate) palette_key: Option<String>,
+    /// Whether the account is simulated, so that no other program can reach it.
+    pub(crate) is_demo: bool,
     journal_writer: Option<Arc<JournalWriter>>,
     cache_folder: Option<CacheFolder>,
 }
@@ -119,6 +123,8 @@ impl Session {
             recorder,
             dry_run: global.dry_run,
             command_flags,
+            palette_key: None,
+            is_demo: false,
             journal_writer,
             cache_folder,
         })
@@ -136,6 +142,8 @@ impl Session {
             recorder: None,
             dry_run: global.dry_run,
             command_flags: ClusterFlags::default(),
+            palette_key: None,
+            is_demo: true,
             journal_writer: None,
             cache_folder: None,
             config,

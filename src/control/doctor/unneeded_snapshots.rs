@@ -3,10 +3,11 @@
 use super::unchecked::how_to_read;
 use super::{Diagnosis, Topic};
 use crate::control::observe::SnapshotUsesError;
-use crate::model::cluster::short_list;
+use crate::model::cluster::{Advice, advise, short_list};
 use crate::model::findings::Level;
 use crate::model::policy::SnapshotRetention;
 use crate::model::release::UnneededSnapshot;
+use crate::util::advice::ShellCommand;
 use crate::util::amount::plural;
 
 pub(crate) fn check_unneeded_snapshots(
@@ -26,14 +27,14 @@ pub(crate) fn check_unneeded_snapshots(
             Some(_) => "The next release that ends well deletes them",
             None => "To let each release delete older ones, set `release.keep_snapshots`",
         };
-        notes.push(explain_cost(&from_deploy, "", solution.to_owned()));
+        notes.push(explain_cost(&from_deploy, "", solution.into()));
     }
     if !others.is_empty() {
-        let command = UnneededSnapshot::delete_command(&others);
+        let command = ShellCommand::Other(UnneededSnapshot::delete_command(&others));
         notes.push(explain_cost(
             &others,
             "dropscale never deletes these, because it has no proof that `deploy` took them.",
-            format!("Unless they are backups or wait for their release, delete them: `{command}`"),
+            advise!("Unless they are backups or wait for their release, delete them: {}", command),
         ));
     }
     notes
@@ -49,7 +50,7 @@ fn explain_error(error: &SnapshotUsesError) -> Diagnosis {
     Diagnosis::new(Level::Info, Topic::Snapshot, problem, consequence, solution)
 }
 
-fn explain_cost(snapshots: &[UnneededSnapshot], consequence: &str, solution: String) -> Diagnosis {
+fn explain_cost(snapshots: &[UnneededSnapshot], consequence: &str, solution: Advice) -> Diagnosis {
     let cost = UnneededSnapshot::describe_cost(snapshots);
     let count = plural(snapshots.len(), "snapshot");
     let names = short_list(snapshots, |snapshot| snapshot.image.name.clone());

@@ -214,6 +214,15 @@ impl Advice {
         text
     }
 
+    /// Replaces each command and remedy for which `reword` returns other words.
+    #[must_use]
+    pub(crate) fn reword_commands(self, reword: impl Fn(&ShellCommand) -> Option<String>) -> Self {
+        self.in_shell().map(|part| {
+            let Part::Command(command) = &part else { return part };
+            reword(command).map_or(part, Part::Words)
+        })
+    }
+
     /// Gives each command and remedy the flags that it lacks.
     #[must_use]
     pub(crate) fn with_flags(self, flags: &CommandFlags) -> Self {

@@ -29,7 +29,8 @@ impl App {
         };
         let width = OutputPage::text_width(self.width);
         let other_scaler = other_scaler(cluster).map(|presence| presence.host.clone());
-        JobScope { subject, config: self.shared.config.clone(), other_scaler, width }
+        let palette_key = self.page_context().palette_key();
+        JobScope { subject, config: self.shared.config.clone(), other_scaler, palette_key, width }
     }
 
     /// Shows what the running job has printed so far.

@@ -224,6 +224,7 @@ fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     for text in ["│ web-base ", "✗", "│ convert ", "FINAL LOGS", "T final logs"] {
         pty.expect(text);
     }
+    pty.expect("%: convert ran away");
     pty.keys("T");
     // Wait for the page, because the panel of the previous screen has the error at most times of day.
     pty.expect("Final logs of web001");
@@ -274,4 +275,18 @@ fn the_logs_name_a_crawler_and_a_failing_droplet() {
     // The event loop records what the logs show, and the incident reads it back.
     pty.keys("e");
     pty.expect("Most frequent in the logs: column \"discount\" does not exist");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_doctor_advises_the_palette_and_no_command_for_a_real_account() {
+    let mut pty = Pty::run(&mut demo(&[]), (160, 50));
+    pty.expect("web003");
+    pty.keys("K");
+    pty.expect(" is off");
+    pty.keys(":doctor\r");
+    pty.expect("the demo leaves this command out");
+    let text = pty.text();
+    assert!(text.contains(":power-on ") && !text.contains("`dropscale "), "{text}");
+    assert!(!text.contains("snapshot delete"), "{text}");
 }

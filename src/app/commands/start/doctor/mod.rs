@@ -14,6 +14,7 @@ use clap::{Args, ValueHint};
 use serde_json::{Value, json};
 
 use super::survey;
+use crate::app::commands::command_line::palette;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scaling::scale::{completed_result, confirm};
 use crate::app::commands::{steps, text};
@@ -39,10 +40,11 @@ use crate::control::worker::{Controller, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{Cloud, CloudError, CloudErrorKind};
 use crate::io::hook::{is_executable, program_name};
-use crate::model::cluster::{HookCommand, Metric, Observation, Problem};
+use crate::model::cluster::{Advice, HookCommand, Metric, Observation, Problem};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
+use crate::util::advice::{ShellCommand, dropscale};
 use crate::util::amount::plural;
 use crate::util::ink::Ink;
 
@@ -268,8 +270,8 @@ fn report_without_login(
     // among them.
     let mut document = document(&found, &[], &session.command_flags);
     if let Some(base) = observation.base_member() {
-        let command = session.command_flags.command("doctor --ssh");
-        let remedy = format!("Run `{command}`, which only reads");
+        let command = word_advice(&dropscale("doctor --ssh").into(), session);
+        let remedy = format!("Run {command}, which only reads");
         let survey = Survey::without_login(&base.droplet, &remedy);
         document["surveys"] = json!([survey::document(&survey)]);
         found.extend(survey.notes());
@@ -540,7 +542,7 @@ fn check_document(diagnosis: &Diagnosis) -> Value {
 }
 
 fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
-    list(found, &session.command_flags, style) + &summary(found, &session.spec().name, style)
+    list(found, session, style) + &summary(found, &session.spec().name, style)
 }
 
 fn report_with_surveys(
@@ -554,7 +556,7 @@ fn report_with_surveys(
         let title = style.paint(Ink::Strong, &safe(&survey.droplet.name, style));
         let _ = writeln!(text, "{title}\n{}", survey::checklist(&survey.report, style));
     }
-    text += &list(found, &session.command_flags, style);
+    text += &list(found, session, style);
 
     let findings: usize = surveys.iter().map(|survey| survey.report.findings.len()).sum();
     // "No problems found" would contradict a finding.
@@ -572,11 +574,26 @@ fn report_with_surveys(
     text
 }
 
-fn list(found: &[Diagnosis], flags: &ClusterFlags, style: Style) -> String {
+/// Writes advice with the commands that work where it is read.
+fn word_advice(advice: &Advice, session: &Session) -> String {
+    let reword = |command: &ShellCommand| {
+        let Some(arguments) = command.arguments() else {
+            // Another program would act on the person's real account.
+            return session.is_demo.then(|| "(the demo leaves this command out)".to_owned());
+        };
+        let key = session.palette_key.as_ref()?;
+        palette::accepts(&arguments).then(|| format!("`{key}{arguments}`"))
+    };
+    session.command_flags.complete(advice.clone().reword_commands(reword))
+}
+
+fn list(found: &[Diagnosis], session: &Session, style: Style) -> String {
     let mut text = String::new();
     for diagnosis in found {
-        text += &text::finding_line(diagnosis.level, &flags.complete(&diagnosis.problem), style);
-        let details = [&diagnosis.consequence, &diagnosis.solution].map(|it| flags.complete(it));
+        text +=
+            &text::finding_line(diagnosis.level, &word_advice(&diagnosis.problem, session), style);
+        let details =
+            [&diagnosis.consequence, &diagnosis.solution].map(|it| word_advice(it, session));
         for line in details.iter().filter(|line| !line.is_empty()) {
             let _ = writeln!(text, "{}", style.wrap(&format!("  {}", safe(line, style))));
         }

@@ -3,8 +3,10 @@
 
 mod config_changes;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use clap::Parser;
 use tokio::runtime::Handle;
@@ -27,9 +29,12 @@ use crate::app::program::session::Session;
 use crate::app::program::subject::{Unconfigured, WatchedGroup};
 use crate::config::{Config, Environment};
 use crate::control::worker::series::run_on_all;
+use crate::io::cloud::Cloud;
 use crate::io::ssh::{RemoteCommand, RemoteShell};
 use crate::model::cluster::Droplet;
 use crate::tui::job::{Job, JobEnd, JobKind, JobOutput, JobRunner, JobScope, JobSubject};
+
+const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the interface has opened.
 #[derive(Clone)]
@@ -99,7 +104,13 @@ impl InterfaceJobs {
                 Some(self.run_on_droplets(droplets, command, cancelled, console).await)
             }
             JobKind::Command(words) => {
-                cancelled.run_until_cancelled(Box::pin(self.dispatch(words, scope, console))).await
+                let work = async {
+                    tokio::select! {
+                        result = Box::pin(self.dispatch(words, scope, console)) => result,
+                        never = self.report_waits(console) => match never {},
+                    }
+                };
+                cancelled.run_until_cancelled(work).await
             }
             JobKind::ConfigChanges => {
                 Some(config_changes::show(scope, &self.global, &self.environment, console))
@@ -115,6 +126,26 @@ impl InterfaceJobs {
             console.fail(&Failure { message, ..failure })
         });
         if exit == Exit::Done { JobEnd::Done } else { JobEnd::Failed }
+    }
+
+    /// Says so while the token's limit holds the requests of a command back.
+    async fn report_waits(&self, console: Console) -> Infallible {
+        let client = match &self.connection {
+            Connection::Clusters(session) => &session.client,
+            Connection::Account(account) => &account.client,
+        };
+        let mut was_waiting = false;
+        loop {
+            tokio::time::sleep(LIMIT_CHECK_INTERVAL).await;
+            let usage = client.usage();
+            let is_waiting = usage.paused_until.is_some() || usage.is_minute_full_for_metrics(1.0);
+            if is_waiting {
+                console.progress("Waiting for the API's request limit");
+            } else if was_waiting {
+                console.progress("Reading the rest");
+            }
+            was_waiting = is_waiting;
+        }
     }
 
     async fn run_on_droplets(
@@ -181,7 +212,8 @@ impl InterfaceJobs {
         let is_of_screen = matches!(wanted, Lookup::Cluster | Lookup::ClusterOrAccount);
         let account = match (&self.connection, &scope.subject) {
             (Connection::Clusters(opened), JobSubject::Cluster(name)) => {
-                let session = self.session_of(opened, name, scope.config.as_deref())?;
+                let mut session = self.session_of(opened, name, scope.config.as_deref())?;
+                session.palette_key.clone_from(&scope.palette_key);
                 return Opened::find_in_session(wanted, session, console).await;
             }
             (Connection::Clusters(opened), JobSubject::Group(_)) => Unconfigured::beside(opened),
