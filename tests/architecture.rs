@@ -241,7 +241,7 @@ const PLAIN_COMMANDS: &[(&str, usize)] = &[
     ("config/new_cluster.rs", 1),
     ("config/release.rs", 1),
     ("tui/overlays/auto.rs", 1),
-    ("tui/overlays/confirm/text.rs", 1),
+    ("tui/overlays/confirm/quit.rs", 1),
     ("tui/overlays/setting.rs", 1),
 ];
 

@@ -36,5 +36,7 @@ pub enum Task {
     RetryLogins,
     Redraw,
     Suspend,
+    /// Quits as soon as no series is running.
+    QuitAfterSeries,
     Quit,
 }

@@ -54,9 +54,10 @@ pub trait View {
         KeyContext::Page
     }
 
-    /// The actions of the page that an overlay offers, too, unless their keys mean something else.
-    fn borrowed_keys(&self) -> &'static [KeyAction] {
-        &[]
+    /// The actions of other contexts that an overlay offers, too, unless their keys mean something
+    /// else.
+    fn borrowed_keys(&self) -> Vec<KeyAction> {
+        Vec::new()
     }
 
     /// Returns true if the view reports dropscale's activity itself, and so needs no headline.

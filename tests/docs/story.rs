@@ -144,7 +144,7 @@ async fn each_key_of_the_demo_tells_a_short_story() {
         (FIRST_KEY_S, "F"),
         (FIRST_KEY_S + 20, "wDyi"),
         (FIRST_KEY_S + 35, "Vi"),
-        (FIRST_KEY_S + 75, "CCy"),
+        (FIRST_KEY_S + 75, "C "),
         (FIRST_KEY_S + 78, "y"),
         (FIRST_KEY_S + 95, "g "),
         (FIRST_KEY_S + 97, "j"),

@@ -83,8 +83,8 @@ pub enum KeyAction {
     /// Presses the button that changes something.
     Accept,
     SwitchButton,
-    /// Keeps the number of droplets for an hour.
-    Keep,
+    /// Ticks or clears the selected box of a dialog.
+    Tick,
     /// Withdraws a requested droplet count that is still waiting to be applied.
     Withdraw,
     /// Raises the droplet count in its dialog by one.
@@ -171,7 +171,7 @@ impl KeyAction {
             Self::QuitNow => "quit now",
             Self::Accept => "confirm",
             Self::SwitchButton => "other button",
-            Self::Keep => "keep",
+            Self::Tick => "tick",
             Self::Withdraw => "withdraw",
             Self::Digit(_) | Self::EraseDigit | Self::AnyDigit => "number",
         }
@@ -205,6 +205,11 @@ impl KeyAction {
                     | Self::Release { .. }
                     | Self::Page(PageName::Release | PageName::Why)
             )
+    }
+
+    /// Returns true for the keys that a confirmation only has if it has a use for them.
+    pub(crate) fn is_of_some_dialogs(self) -> bool {
+        matches!(self, Self::Tick | Self::Withdraw)
     }
 
     /// Returns true for actions that move a selection, a cursor or a text.

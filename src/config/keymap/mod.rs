@@ -182,7 +182,11 @@ impl Keymap {
         if action == KeyAction::AnyDigit {
             return Some("0-9".to_owned());
         }
-        let context = if action == KeyAction::Mark { KeyContext::Overview } else { context };
+        let context = match action {
+            KeyAction::Mark => KeyContext::Overview,
+            _ if action.is_of_some_dialogs() => KeyContext::Number,
+            _ => context,
+        };
         self.active_keys(context, |binding| binding.action == action).next().map(Key::to_string)
     }
 

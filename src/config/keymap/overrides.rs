@@ -1,5 +1,5 @@
-//! Key bindings from the configuration. They take precedence over the default ones. Ctrl-C always
-//! quits and Esc always closes what is open, whatever is configured.
+//! Key bindings from the configuration. They take precedence over the default ones. Ctrl-C and Esc
+//! keep their meaning, whatever is configured.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -283,7 +283,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("help", KeyAction::Help, &[ch('?')], PROGRAM, ""),
     bind("refresh", KeyAction::Refresh, &[ch('r')], PROGRAM, "read the data again"),
     bind("quit", KeyAction::Quit, &[ch('q')], PROGRAM, ""),
-    bind("quit_now", KeyAction::QuitNow, &[ctrl('c')], ALWAYS, "without asking")
+    bind("quit_now", KeyAction::QuitNow, &[ctrl('c')], ALWAYS, "it only asks during a series")
         .with_fixed_key(ctrl('c')),
     bind("suspend", KeyAction::Suspend, &[ctrl('z')], ALWAYS, "`fg` resumes"),
     bind("redraw", KeyAction::Redraw, &[ctrl('l')], ALWAYS, "repair the screen"),
@@ -297,7 +297,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     ),
     bind("close", KeyAction::Back, &[ch('n'), ch('q'), ch('?')], CLOSE, "cancel or close"),
     bind("other_button", KeyAction::SwitchButton, &[TAB, BACK_TAB, LEFT, RIGHT], CONFIRMATION, ""),
-    bind("keep", KeyAction::Keep, &[ch(' ')], NUMBER, "added droplets stay for an hour"),
+    bind("keep", KeyAction::Tick, &[ch(' ')], NUMBER, "tick or clear the selected box"),
     bind(
         "withdraw",
         KeyAction::Withdraw,

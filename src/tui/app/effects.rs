@@ -23,6 +23,7 @@ impl App {
                 Effect::Show(view) => {
                     self.set_overlay(Some(view));
                     if self.is_asking() {
+                        self.cancel_quitting();
                         let cluster = self.shared.settings.cluster;
                         self.tasks.push(Task::Send(Command::ReadLock { cluster }));
                     }

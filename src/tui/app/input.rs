@@ -54,7 +54,7 @@ impl App {
             |context| self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
         let of_page = action_in(KeyContext::Page).filter(|action| borrowed.contains(action));
         let of_number = action_in(KeyContext::Number)
-            .filter(|action| *action == KeyAction::Withdraw && borrowed.contains(action));
+            .filter(|action| action.is_of_some_dialogs() && borrowed.contains(action));
         match action_in(keys).or(of_page).or(of_number) {
             // Elsewhere these letters mean nothing, which is how typed text is recognised.
             Some(KeyAction::LogSummary | KeyAction::LogLines) if !self.reads_logs => {

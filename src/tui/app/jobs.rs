@@ -79,6 +79,9 @@ impl App {
                 }
             }
             if state.end.is_some() && known.is_none_or(|known| known.end.is_none()) {
+                if !state.is_halting || state.series.waiting.is_empty() {
+                    self.series_ends.insert(index, self.instant());
+                }
                 self.mark_rest(index, state);
                 self.report_end(index, state);
             }

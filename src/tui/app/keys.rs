@@ -1,11 +1,13 @@
 //! What keys do on every page.
 
+use std::time::Duration;
+
 use super::App;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::worker::Command;
 use crate::control::worker::series::RollingWork;
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{DropletId, Role, Urgency};
+use crate::model::cluster::{Droplet, DropletId, Role, Urgency};
 use crate::tui::marks::DropletChoice;
 
 use crate::tui::command::open_ssh;
@@ -20,11 +22,14 @@ use crate::tui::widgets::next_period;
 
 const REBOOT: KeyAction = KeyAction::Operate(KeyOperation::Reboot);
 
+/// For this long after a series, the key that would have stopped it starts no reboot.
+const LATE_STOP: Duration = Duration::from_secs(5);
+
 impl App {
     /// What a key does unless the view in front handles it.
     pub(super) fn default_effects(&mut self, action: KeyAction) -> Vec<Effect> {
         match action {
-            KeyAction::QuitNow => vec![Task::Quit.into()],
+            KeyAction::QuitNow => self.quit_now(),
             KeyAction::Suspend => vec![Task::Suspend.into()],
             KeyAction::Redraw => vec![Task::Redraw.into()],
             KeyAction::Back if self.overlay.is_some() => vec![Effect::Close],
@@ -52,6 +57,9 @@ impl App {
             KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
             REBOOT if context.cluster.running_series().is_some() => {
                 vec![Effect::overlay(Confirm::new(Question::StopSeries))]
+            }
+            REBOOT if self.has_series_just_ended(&context) => {
+                vec![Effect::info("The series has just ended. To reboot, try again in a moment")]
             }
             _ if shows_waiting_change(action, selected, &context) => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
@@ -107,10 +115,7 @@ impl App {
 
             KeyAction::Palette => vec![Effect::overlay(palette(&context))],
             KeyAction::Help => vec![Effect::overlay(Help::new(self.page_hints()))],
-            KeyAction::Quit if self.stops_something() => {
-                vec![Effect::overlay(Confirm::new(Question::Quit))]
-            }
-            KeyAction::Quit => vec![Task::Quit.into()],
+            KeyAction::Quit => self.quit(),
             _ => self.change_demo(action, view.selection()),
         }
     }
@@ -206,19 +211,9 @@ impl App {
         vec![Effect::SelectCluster(next)]
     }
 
-    /// Returns true if an operation, a waiting change or autoscaling stops with the program.
-    pub(super) fn stops_something(&self) -> bool {
-        if self.latest.demo {
-            return false;
-        }
-        self.page_context().runs_command()
-            || self.latest.clusters.iter().any(|cluster| {
-                cluster.unfinished_change().is_some()
-                    || cluster.being_replaced.is_some()
-                    || cluster.running_series().is_some()
-                    || cluster.auto
-                    || cluster.has_waiting_change()
-            })
+    fn has_series_just_ended(&self, context: &Context) -> bool {
+        let ended_at = self.series_ends.get(&context.settings.cluster);
+        ended_at.is_some_and(|at| context.time_since(*at) < LATE_STOP)
     }
 }
 
@@ -246,6 +241,10 @@ fn explain_digits(context: &Context) -> Effect {
 
 /// Selects the clone that the headline names, so that the user sees it before replacing it.
 fn select_for_replacement(id: DropletId, context: &Context) -> Vec<Effect> {
+    // The dialog of a clone that is out has a required box, so it cannot be confirmed unseen.
+    if context.current_droplet(id).is_some_and(Droplet::is_protected_by_detach) {
+        return vec![Effect::ShowDroplet(id), confirm_replacement(Some(id))];
+    }
     let name = context.current_droplet(id).map_or("The clone", |droplet| &droplet.name);
     let key = context.first_key(KeyContext::Page, KeyAction::Replace);
     let text = format!("{name} is selected. Press {key} again to {} it", context.replace_verb(id));

@@ -9,6 +9,7 @@ mod jobs;
 mod keys;
 mod live;
 mod past;
+mod quit;
 mod resize;
 mod tabs;
 mod toasts;
@@ -163,6 +164,9 @@ pub struct App {
     overlay: Option<Box<dyn View>>,
     /// The last number of droplets that was confirmed, by the index of the cluster.
     confirmed_resizes: BTreeMap<usize, Resize>,
+    /// When a series has last ended by itself, by the index of its cluster.
+    series_ends: BTreeMap<usize, Instant>,
+    quits_after_series: bool,
     toasts: Vec<Toast>,
     pub(super) pointer: Pointer,
     pub(super) demo: Demo,
@@ -195,6 +199,8 @@ impl App {
             visit: AccountVisit::default(),
             overlay: None,
             confirmed_resizes: BTreeMap::new(),
+            series_ends: BTreeMap::new(),
+            quits_after_series: false,
             toasts: Vec::new(),
             pointer: Pointer::default(),
             demo: Demo::default(),

@@ -51,7 +51,7 @@ impl App {
             && !before.unconfirmed.as_ref().is_some_and(|known| Arc::ptr_eq(known, change))
             && self.overlay.is_none()
         {
-            let dialog = Confirm::unexpected(Question::from(&**change), self.instant());
+            let dialog = Confirm::again(Question::from(&**change), self.instant());
             self.set_overlay(Some(Box::new(dialog)));
         }
 

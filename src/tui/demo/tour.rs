@@ -146,9 +146,7 @@ fn deletion(viewpoint: Viewpoint<'_>) -> Option<Invitation> {
     if viewpoint.selected.is_some_and(|selected| selected != id) {
         return None;
     }
-    // The first press only selects the clone.
-    let verb = if viewpoint.selected.is_some() { context.replace_verb(id) } else { "select" };
-    let purpose = format!("{verb} {}", context.current_droplet(id)?.name);
+    let purpose = format!("{} {}", context.replace_verb(id), context.current_droplet(id)?.name);
     press(KeyAction::Replace, &purpose, context)
 }
 

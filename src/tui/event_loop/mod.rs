@@ -192,7 +192,7 @@ impl EventLoop {
         }
 
         let commands = self.commands.clone();
-        loop {
+        while !self.app.is_due_to_quit() {
             if self.is_suspended {
                 if let Some(control) = control.recv().await
                     && let Some(exit) = self.handle_control(control)
@@ -269,6 +269,7 @@ impl EventLoop {
                 () = sleep(redraw_after) => self.needs_redraw = true,
             }
         }
+        Ok(TuiExit::Quit)
     }
 
     /// Sends what the control loop can still do while it stops, and restores the terminal.
@@ -407,6 +408,10 @@ impl EventLoop {
         for task in tasks {
             let result = match task {
                 Task::Quit => return Some(TuiExit::Quit),
+                Task::QuitAfterSeries => {
+                    self.app.quit_after_series();
+                    Ok(())
+                }
                 Task::Send(command) => {
                     self.app.forget_withdrawn(&command);
                     self.unsent.push_back(command);

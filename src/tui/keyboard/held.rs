@@ -74,6 +74,10 @@ impl Held {
         (last_at + wait).min(self.cause.at + LONGEST_WAIT)
     }
 
+    pub fn quits(&self) -> bool {
+        self.tasks.iter().any(|task| matches!(task, Task::Quit | Task::QuitAfterSeries))
+    }
+
     pub fn only_adds(&self) -> bool {
         self.tasks.iter().all(is_addition)
     }
@@ -131,6 +135,7 @@ pub fn changes_cluster(task: &Task) -> bool {
         task,
         Task::Ssh(_)
             | Task::EditConfig { .. }
+            | Task::QuitAfterSeries
             | Task::StartJob(Job { kind: JobKind::Run { .. }, .. })
             | Task::Send(
                 Command::Auto { .. }

@@ -39,6 +39,7 @@ const LINE_FEED: KeyEvent = KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONT
 const TIME_TO_PUBLISH: Duration = Duration::from_millis(50);
 
 const TEXT_WARNING: &str = "That looked like text and changed nothing. Wait a second or press esc";
+const CHANGE_DROPPED: &str = "Your last change was not started";
 const TEXT_AFTER_CHANGE: &str = "Your change stands, but the rest looked like text. Press esc";
 
 /// The events of one read from the terminal. No frame is drawn between them, unless a dialog asks.
@@ -233,9 +234,7 @@ impl Keyboard {
             return self.handle_text_key(app, press);
         }
         if press.action == Some(KeyAction::QuitNow) {
-            // The key that quits at once also cancels a line in a shell, so it must not start a
-            // change that is being held back.
-            return app.handle_input(event);
+            return self.interrupt(app, event);
         }
 
         let released = self.release(app);
@@ -250,6 +249,31 @@ impl Keyboard {
             self.word = Word::default();
         }
         [released, tasks].concat()
+    }
+
+    /// Handles Ctrl-C. It also cancels a line in a shell, so it must not start a change that is
+    /// being held back, whether or not it quits.
+    fn interrupt(&mut self, app: &mut App, event: &Event) -> Vec<Task> {
+        if self.held.as_ref().is_some_and(Held::quits) {
+            return vec![Task::Quit];
+        }
+        let mut tasks = app.handle_input(event);
+        if tasks.contains(&Task::Quit) {
+            return tasks;
+        }
+
+        let LastChanges { deliberate, doubtful } = self.close();
+        let outlasts_quit =
+            |task: &Task| matches!(task, Task::Send(command) if command.outlasts_stop());
+        let (kept, dropped): (Vec<Task>, Vec<Task>) =
+            deliberate.into_iter().partition(outlasts_quit);
+        if !dropped.is_empty() || !doubtful.is_empty() {
+            app.toast(Level::Warning, CHANGE_DROPPED);
+        }
+        self.typing = Typing::default();
+        self.word = Word::default();
+        tasks.extend(kept);
+        tasks
     }
 
     /// Returns the tasks that need not wait.
@@ -278,7 +302,9 @@ impl Keyboard {
         let is_space_in_text = self.typing.is_space_in_text(press);
         self.typing.add(press);
         self.burst.get_or_insert_with(|| Burst::new(press.at)).add_key(press.at);
-        if press.means_nothing() {
+        // The space after a word ticks no box of the dialog that the word has opened.
+        let is_stray_tick = press.is_tick() && !may_change;
+        if press.means_nothing() || is_stray_tick {
             app.close_overlay();
             self.refuse_text(app);
             return Vec::new();

@@ -58,6 +58,10 @@ impl Press {
         self.is_in_dialog() && matches!(self.action, Some(Accept | PauseAuto | Withdraw))
     }
 
+    pub fn is_tick(self) -> bool {
+        self.action == Some(KeyAction::Tick)
+    }
+
     /// Returns true for a key that moves a selection or a number by one step.
     pub fn is_step(self) -> bool {
         use KeyAction::{Decrease, Down, Increase, Up};

@@ -1,15 +1,14 @@
 //! The dialog about autoscaling. It says who scales the cluster, turns autoscaling on or off here,
 //! and pauses or resumes it on every machine. Like any confirmation, it only does what was drawn.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use super::confirm::{NotConfirmed, TIME_TO_READ};
-use super::dialog::{WIDTH, draw_buttons, draw_frame, size_for};
+use super::dialog::{DialogFrame, Guard, Ignored, WIDTH};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
@@ -18,7 +17,7 @@ use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, scrolled, scrolled_text};
+use crate::tui::widgets::{boxed_panel, scrolled};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
@@ -100,8 +99,9 @@ pub struct AutoDialog {
     /// The selected button, unless that is "Cancel".
     selected: Option<Choice>,
     scroll: u16,
-    drawn: Option<Vec<Choice>>,
-    changed_at: Option<Instant>,
+    /// What was offered at the last frame or key.
+    offered: Vec<Choice>,
+    guard: Guard<Vec<Choice>>,
 }
 
 impl AutoDialog {
@@ -112,8 +112,8 @@ impl AutoDialog {
             pause: USUAL_PAUSE,
             selected: None,
             scroll: 0,
-            drawn: None,
-            changed_at: None,
+            offered: Vec::new(),
+            guard: Guard::new(),
         }
     }
 
@@ -141,8 +141,28 @@ impl AutoDialog {
         choices
     }
 
-    fn drawn_choices(&self) -> &[Choice] {
-        self.drawn.as_deref().unwrap_or_default()
+    /// Follows the present state. A button that disappears cannot be pressed by mistake, but a new
+    /// one can.
+    fn update_choices(&mut self, context: &Context) {
+        let choices = self.choices(context);
+        if choices != self.offered {
+            self.selected = None;
+            if choices.iter().all(|choice| self.offered.contains(choice)) {
+                self.guard.expect_change();
+            }
+        }
+        self.guard.follow(choices.clone(), context);
+        self.offered = choices;
+    }
+
+    /// Returns the question that `y` answers, unless only the pause can be changed.
+    fn title(&self, context: &Context) -> String {
+        let subject = format!("{} of {}", KeyAction::ToggleAuto.title(), context.cluster.spec.name);
+        match self.offered.first() {
+            Some(Choice::Pause | Choice::Resume) => subject,
+            _ if self.turns_on => format!("{subject}: start it here?"),
+            _ => format!("{subject}: stop it here?"),
+        }
     }
 
     fn pause(&self, context: &Context) -> Pause {
@@ -150,17 +170,16 @@ impl AutoDialog {
     }
 
     /// Does what the button of this key says, unless the user cannot have read it.
-    fn press(&self, action: KeyAction, context: &Context) -> Vec<Effect> {
-        let choices = self.choices(context);
-        let Some(choice) = choices.iter().find(|choice| choice.action() == action) else {
-            return NotConfirmed::Impossible.report();
+    fn press(&mut self, action: KeyAction, context: &Context) -> Vec<Effect> {
+        self.update_choices(context);
+        let choice = self.offered.iter().copied().find(|choice| choice.action() == action);
+        let obstacle = match choice {
+            Some(_) => None,
+            None if self.offered.is_empty() => Some(Ignored::Impossible),
+            None => Some(Ignored::NoSuchButton),
         };
-        let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
-        let had_time_to_read =
-            self.changed_at.is_none_or(|at| context.time_since(at) > TIME_TO_READ);
-        if choices != *drawn || !had_time_to_read {
-            return NotConfirmed::Changed.report();
-        }
+        let is_admitted = self.guard.admits(obstacle, context);
+        let Some(choice) = choice.filter(|_| is_admitted) else { return Vec::new() };
 
         let cluster = context.settings.cluster;
         let run =
@@ -174,7 +193,7 @@ impl AutoDialog {
     }
 
     fn select_next_button(&mut self) {
-        let choices = self.drawn_choices();
+        let choices = &self.offered;
         let current = choices.iter().position(|choice| Some(*choice) == self.selected);
         self.selected = choices.get(current.map_or(0, |index| index + 1)).copied();
     }
@@ -193,7 +212,7 @@ impl AutoDialog {
         }
 
         // What changes the whole cluster comes first.
-        for choice in self.drawn_choices().iter().rev() {
+        for choice in self.offered.iter().rev() {
             lines.push(Line::default());
             match choice {
                 Choice::Pause => lines.extend(self.explain_pause(context)),
@@ -238,7 +257,7 @@ impl AutoDialog {
     }
 
     fn way_out(&self) -> &'static str {
-        if self.drawn_choices().is_empty() || self.has_stopped { "close" } else { "cancel" }
+        if self.offered.is_empty() || self.has_stopped { "close" } else { "cancel" }
     }
 }
 
@@ -249,7 +268,7 @@ impl View for AutoDialog {
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         let mut hints = Vec::new();
-        for choice in self.drawn_choices().iter().rev() {
+        for choice in self.offered.iter().rev() {
             hints.push((choice.action(), choice.label()));
             if *choice == Choice::Pause {
                 hints.extend([(KeyAction::Up, "longer"), (KeyAction::Down, "shorter")]);
@@ -260,7 +279,7 @@ impl View for AutoDialog {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let offers_pause = self.drawn_choices().contains(&Choice::Pause);
+        let offers_pause = self.offered.contains(&Choice::Pause);
         match action {
             KeyAction::Accept | KeyAction::PauseAuto => return Some(self.press(action, context)),
             KeyAction::Open => {
@@ -277,31 +296,26 @@ impl View for AutoDialog {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let choices = self.choices(context);
-        // A button that disappears cannot be pressed by mistake, but a new one can.
-        if let Some(drawn) = &self.drawn
-            && *drawn != choices
-        {
-            if choices.iter().any(|choice| !drawn.contains(choice)) {
-                self.changed_at = Some(context.instant);
-            }
-            self.selected = None;
-        }
-        self.drawn = Some(choices);
-
+        self.update_choices(context);
         let lines: Vec<Line> =
             self.lines(context).into_iter().map(|line| context.highlight(line)).collect();
-        let size = size_for(&lines, WIDTH.min(area.width.saturating_sub(2)));
-        let title = format!("{} of {}", KeyAction::ToggleAuto.title(), context.cluster.spec.name);
-        let border = boxed_panel(context.theme(), title.bold());
-        let [text, row] = draw_frame(frame, area, context, border, size);
-        scrolled_text(frame, text, context, &lines, &mut self.scroll);
-
-        let choices = self.drawn_choices().iter().rev();
+        let choices = self.offered.iter().rev();
         let mut buttons: Vec<Hint> = choices.map(|it| (it.action(), it.label())).collect();
         buttons.push((KeyAction::Back, self.way_out()));
-        let selected = self.selected.map_or(KeyAction::Back, Choice::action);
-        draw_buttons(frame, row, context, &buttons, Some(selected));
+
+        let shown = DialogFrame {
+            border: boxed_panel(context.theme(), self.title(context).bold()),
+            width: WIDTH,
+            min_height: 0,
+            lines: &lines,
+            boxes: &[],
+            selected_box: 0,
+            ignored: self.guard.ignored(),
+            buttons: &buttons,
+            selected_button: Some(self.selected.map_or(KeyAction::Back, Choice::action)),
+        };
+        shown.draw(frame, area, context, &mut self.scroll);
+        self.guard.record_frame();
     }
 }
 

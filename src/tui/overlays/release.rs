@@ -1,5 +1,4 @@
-//! Starts a release, or rolls it back: the list of snapshots, and the options that the cluster
-//! calls for.
+//! Starts a release, or rolls it back: the list of snapshots, and the way to the dialog.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -8,11 +7,11 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use tui_input::InputRequest;
 
+use super::dialog::BoxKind;
 use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::next::Situation;
 use crate::control::scaling::{Change, Deployment, Operation};
-use crate::control::worker::{ClusterState, Command};
+use crate::control::worker::Command;
 use crate::model::cluster::{Image, Observation, ReleaseState, elapsed};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
@@ -29,71 +28,14 @@ pub fn roll_back(context: &Context) -> Vec<Effect> {
         return vec![Command::Run { cluster: context.settings.cluster, operation }.into()];
     }
     match context.cluster.observation().and_then(Deployment::undo) {
-        Some(rollback) => choose_options(rollback, &Arc::new(context.cluster.clone())),
+        // Requests may be failing, so the rollback starts with its fastest way.
+        Some(rollback) => vec![Effect::overlay(ask(rollback).with_tick(BoxKind::ExtraDroplet))],
         None => vec![Effect::info("There is no release to roll back")],
     }
 }
 
-fn confirm(deployment: Deployment) -> Vec<Effect> {
-    vec![Effect::overlay(Confirm::new(Question::Operate(Change::Deploy(deployment))))]
-}
-
-/// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for
-/// confirmation.
-fn choose_options(deployment: Deployment, cluster: &Arc<ClusterState>) -> Vec<Effect> {
-    let Some(at_start) = cluster.at_start_of(&Change::Deploy(deployment.clone())) else {
-        return confirm(deployment);
-    };
-    let Situation { observation, spec, policy } = at_start.situation();
-
-    let is_possible = |deployment: &Deployment| deployment.check(observation, spec, policy).is_ok();
-    let allows_extra = true;
-    let with_extra = deployment.clone().with_options(allows_extra, None);
-    if !is_possible(&deployment) && is_possible(&with_extra) {
-        let cluster = Arc::clone(cluster);
-        let allow = ListEntry::new("Allow one more droplet during the release", "", move || {
-            choose_options(with_extra.clone(), &cluster)
-        });
-        return vec![Effect::overlay(List::new("The maximum is reached", vec![allow]))];
-    }
-
-    let Some(choice) = deployment.retirement_choice(observation, spec, policy) else {
-        return offer_extra(deployment, cluster);
-    };
-    let title = if choice.is_base_bad {
-        "The base droplet runs the bad version"
-    } else {
-        "The base droplet runs another version"
-    };
-    let retires_by_default = choice.retires_by_default();
-    let serve = option_entry("Let it go on serving", choice.keeping, cluster);
-    let retire = option_entry("Let a clone take its place", choice.retiring, cluster);
-    let entries = if retires_by_default { vec![retire, serve] } else { vec![serve, retire] };
-    let list = List::new(title, entries);
-    vec![Effect::overlay(list)]
-}
-
-fn option_entry(label: &str, deployment: Deployment, cluster: &Arc<ClusterState>) -> ListEntry {
-    let cluster = Arc::clone(cluster);
-    ListEntry::new(label, "", move || offer_extra(deployment.clone(), &cluster))
-}
-
-/// Offers one more droplet if that makes a rollback faster, and then asks for confirmation.
-fn offer_extra(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
-    let Some(at_start) = cluster.at_start_of(&Change::Deploy(deployment.clone())) else {
-        return confirm(deployment);
-    };
-    let Situation { observation, spec, policy } = at_start.situation();
-    let Some(faster) = deployment.faster_with_extra(observation, spec, policy) else {
-        return confirm(deployment);
-    };
-
-    let gain = faster.describe_gain();
-    let allow = ListEntry::new("Allow one more droplet meanwhile", &gain, move || {
-        confirm(faster.deployment.clone())
-    });
-    let stay = ListEntry::new("Stay within the maximum", "", move || confirm(deployment.clone()));
-    vec![Effect::overlay(List::new("The maximum slows the rollback down", vec![allow, stay]))]
+fn ask(deployment: Deployment) -> Confirm {
+    Confirm::new(Question::Operate(Change::Deploy(deployment)))
 }
 
 /// Returns the account's snapshots, the newest first, each with what matters for a release.
@@ -129,7 +71,7 @@ pub struct SnapshotList {
 
 impl SnapshotList {
     pub fn new(context: &Context) -> Self {
-        let cluster = Arc::new(context.cluster.clone());
+        let cluster = context.cluster;
         let mut entries = Vec::new();
         let mut first_usable = 0;
         if let Some(observation) = cluster.observation() {
@@ -138,14 +80,14 @@ impl SnapshotList {
             first_usable = snapshots.iter().take_while(|(image, _)| is_rejected(image)).count();
             for (image, details) in snapshots {
                 let deployment = Deployment::of(image, None, observation, &cluster.spec);
-                entries.push(release_entry(&image.name, &details, deployment, &cluster, context));
+                entries.push(release_entry(&image.name, &details, deployment, context));
             }
 
             let base =
                 observation.base_member().map_or("the base droplet", |base| &base.droplet.name);
             let label = format!("Take a new snapshot of {base}");
             let deployment = Deployment::of_new_snapshot(None, observation, &cluster.spec);
-            entries.push(release_entry(&label, "", deployment, &cluster, context));
+            entries.push(release_entry(&label, "", deployment, context));
         }
 
         let list =
@@ -158,13 +100,11 @@ fn release_entry(
     label: &str,
     details: &str,
     deployment: Result<Deployment, Refusal>,
-    cluster: &Arc<ClusterState>,
     context: &Context,
 ) -> ListEntry {
-    let cluster = Arc::clone(cluster);
     let deployment = deployment.map_err(|refusal| context.complete(&refusal));
     ListEntry::new(label, details, move || match &deployment {
-        Ok(deployment) => choose_options(deployment.clone(), &cluster),
+        Ok(deployment) => vec![Effect::overlay(ask(deployment.clone()))],
         Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.clone())],
     })
 }

@@ -34,8 +34,15 @@ const TABS: [&str; 5] = ["", "e", "w", "R", "c"];
 /// The end of the label of a dialog's button that confirms.
 const CONFIRM: &str = " (y)";
 
+/// What stands in place of that end while a required box is empty.
+const TICK_FIRST: &str = " (tick first)";
+
 /// The only button of a dialog that refuses.
 const CLOSE: &str = "[ Close ]";
+
+fn is_question(screen: &str) -> bool {
+    screen.contains(CONFIRM) || screen.contains(TICK_FIRST)
+}
 
 /// Returns the screen if a line of the palette leads to neither a question nor a job.
 pub fn find_refusal(line: &str, state: &AppState, options: Options) -> Option<String> {
@@ -107,7 +114,7 @@ impl<'a> Person<'a> {
         loop {
             self.look_after(GLANCE).await;
             self.ask_onlooker();
-            if self.diary.screen.contains(CONFIRM) {
+            if is_question(&self.diary.screen) {
                 // A change that has waited is asked about again.
                 self.confirm().await;
             }
@@ -171,7 +178,7 @@ impl<'a> Person<'a> {
 
         self.diary.screen = self.screen.text();
         self.diary.forgotten_clones = self.find_forgotten_clones();
-        let has_dialog = self.diary.screen.contains(CONFIRM) || self.diary.screen.contains(CLOSE);
+        let has_dialog = is_question(&self.diary.screen) || self.diary.screen.contains(CLOSE);
         if !has_dialog && let Some(advice) = headline::find_conflict(&self.diary.screen) {
             self.report(&format!("{advice:?} is contradicted"));
         }
@@ -310,16 +317,20 @@ impl<'a> Person<'a> {
         }
     }
 
-    /// Answers each question with yes. Returns the command that this sends.
+    /// Ticks each required box, and answers with yes. Returns the command that this sends.
     async fn confirm(&mut self) -> Option<Command> {
         for _ in 0..4 {
             self.look_after(TIME_TO_READ).await;
-            if !self.diary.screen.contains(CONFIRM) {
+            if !is_question(&self.diary.screen) {
                 break;
             }
             if let Some(command) = self.press(KeyCode::Char('y')).await {
                 self.diary.changes += 1;
                 return Some(command);
+            }
+            // The `y` has selected the box that is missing.
+            if self.screen.text().contains(TICK_FIRST) {
+                self.press(KeyCode::Char(' ')).await;
             }
         }
         None
@@ -346,7 +357,7 @@ impl<'a> Person<'a> {
     /// A dialog may only refuse for a reason that the screen has shown, or that has come up while it
     /// was open. If it advises a further droplet, the person adds one.
     async fn handle_refusal(&mut self, before: &str, dialog: &str) {
-        let was_possible = dialog.contains(CONFIRM);
+        let was_possible = is_question(dialog);
         if !was_possible && !dialog.contains(CLOSE) && !dialog.contains("Cancel") {
             return self.report("the key has opened no dialog");
         }

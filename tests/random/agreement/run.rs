@@ -246,7 +246,11 @@ impl<'a> Interface<'a> {
     }
 
     fn is_asking(&self) -> bool {
-        self.screen.text().contains(" (y)")
+        self.screen.text().contains(" (y)") || self.lacks_tick()
+    }
+
+    fn lacks_tick(&self) -> bool {
+        self.screen.text().contains(" (tick first)")
     }
 
     /// Selects a droplet, and presses a key.
@@ -272,7 +276,7 @@ impl<'a> Interface<'a> {
         self.confirm(tasks, truth).await;
     }
 
-    /// Answers each question with yes, and closes the dialog.
+    /// Ticks each required box, answers with yes, and closes the dialog.
     async fn confirm(&mut self, mut tasks: Vec<Task>, truth: &RefCell<Truth>) {
         for _ in 0..3 {
             self.carry_out(tasks, truth).await;
@@ -281,6 +285,10 @@ impl<'a> Interface<'a> {
             tasks = self.screen.app.drain_tasks();
             if self.is_asking() {
                 tasks.extend(self.screen.press(KeyCode::Char('y')));
+            }
+            // The `y` has selected the box that is missing.
+            if self.lacks_tick() {
+                self.screen.keys(" ");
             }
         }
         tasks.extend(self.screen.press(KeyCode::Esc));

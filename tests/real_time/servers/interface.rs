@@ -33,7 +33,7 @@ fn commands_run_on_the_droplets_and_their_output_cannot_control_the_terminal() {
     pty.expect("web002");
     let line = r"run --on web001,web002 printf '%s\033]0;title\007' $DROPLET";
     enter(&mut pty, line, "Run it at once");
-    confirm(&mut pty, "Run on 2 droplets?");
+    confirm(&mut pty, "Run on 2 droplets at once");
     pty.expect("web002: web002");
     assert_eq!((pty.count("\x1b]0;title"), pty.count(r"\x1b")), (0, 0));
 

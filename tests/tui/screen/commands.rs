@@ -113,7 +113,7 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("deploy", "Take a new snapshot of web-base"),
         ("rollback", "There is no release to roll back"),
         ("limits", "Limits for a while"),
-        ("scale up", "Scale up: web"),
+        ("scale up", "Scale up web?"),
         ("scale 4", "has 4 droplets already"),
         ("resume", "is not paused"),
         ("chart", "Overview › Chart"),

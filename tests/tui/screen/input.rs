@@ -23,6 +23,15 @@ fn ctrl_c_quits_from_everywhere() {
 }
 
 #[test]
+fn a_click_ticks_a_box() {
+    let mut screen = with_mouse(Fixture::new(3));
+    screen.keys(":run --on web001,web002 id");
+    screen.press(KeyCode::Enter);
+    screen.click("One at a time");
+    screen.expect("Run in turn on 2 droplets?");
+}
+
+#[test]
 fn the_filter_applies_while_it_is_typed_and_esc_restores_the_previous_one() {
     let mut screen = Screen::new(Fixture::new(12));
     screen.keys("/web007");

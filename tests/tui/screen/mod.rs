@@ -2,6 +2,7 @@
 //! happen.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crossterm::event::{
     Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind,
@@ -34,6 +35,7 @@ pub mod live;
 pub mod log_summary;
 mod logs;
 mod named_keys;
+mod one_dialog;
 mod pages;
 mod palette_words;
 mod pane;
@@ -65,6 +67,7 @@ pub struct Screen {
     terminal: Terminal<TestBackend>,
     /// The reads that dialogs have asked for. They are kept apart from the tasks of the keys.
     pub lock_reads: Vec<Task>,
+    time_read: Duration,
 }
 
 impl Screen {
@@ -84,10 +87,11 @@ impl Screen {
         let mut app = App::open(Arc::new(state.clone()), options, parse_palette);
         // A test with a runtime has virtual time, which no stall affects.
         if tokio::runtime::Handle::try_current().is_err() {
-            app.stop_time_at(std::time::Instant::now());
+            app.stop_time_at(Instant::now());
         }
         let terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-        let mut screen = Self { app, state, terminal, lock_reads: Vec::new() };
+        let mut screen =
+            Self { app, state, terminal, lock_reads: Vec::new(), time_read: Duration::ZERO };
         screen.draw();
         screen
     }
@@ -140,6 +144,13 @@ impl Screen {
 
     pub fn update_observation(&mut self, change: impl FnOnce(&mut Observation)) {
         self.update(|state| change(observation_mut(&mut state.clusters[0])));
+    }
+
+    /// Lets the time pass in which a dialog ignores its answer.
+    pub fn read(&mut self) {
+        self.time_read += Duration::from_secs(60);
+        self.app.stop_time_at(Instant::now() + self.time_read);
+        self.draw();
     }
 
     pub fn click(&mut self, text: &str) -> Vec<Task> {

@@ -1,6 +1,6 @@
 //! The key that the headline names is enough, and a clone that was taken out is not forgotten.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use dropscale::cluster::{
     DETACHED_TAG, DropletStatus, Health, Lock, Member, Membership, Metric, Nonce, PROTECT_TAG,
@@ -53,10 +53,6 @@ fn lose_balancer(member: &mut Member) {
 pub(super) fn take_out(member: &mut Member) {
     member.attached = false;
     member.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
-}
-
-fn wait(screen: &mut Screen) {
-    screen.app.stop_time_at(Instant::now() + Duration::from_secs(2));
 }
 
 fn replace(confirmed: ConfirmedReplacement) -> [Task; 1] {
@@ -156,7 +152,7 @@ fn the_first_c_only_shows_the_clone() {
         screen.keys("C");
         screen.expect("web002 is selected. Press C again to replace it");
         screen.expect("web002    ✗ unhealthy");
-        screen.expect_absent("Replace?");
+        screen.expect_absent("Replace web002?");
         assert_eq!(screen.keys("Cy"), replace(ConfirmedReplacement::of(clone(2))), "{tab}");
     }
 }
@@ -298,16 +294,22 @@ fn a_change_that_the_minimum_delays_does_not_claim_to_go_first() {
 }
 
 #[test]
-fn a_clone_that_nobody_misses_is_only_deleted_after_two_separate_answers() {
+fn a_clone_that_nobody_misses_is_only_deleted_once_its_box_is_ticked() {
     let mut screen = after(take_out);
     screen.expect("web002 is still out, and costs $");
     screen.expect("A puts it back, C deletes it");
 
-    screen.keys("CC");
+    screen.keys("C");
+    screen.expect("Delete web002?");
     screen.expect("because the other droplets are enough");
-    assert_eq!(screen.keys("yy"), []);
-    screen.expect("Not confirmed: this is a second question");
-    wait(&mut screen);
+    screen.expect("Delete (tick first)");
+    assert_eq!(screen.keys("Cyy"), []);
+    screen.expect("Not confirmed: tick the required box first");
+
+    assert_eq!(screen.keys(" y"), []);
+    screen.expect("[x] Required: its files and logs may be lost");
+    screen.expect("Not confirmed: a box has only just changed");
+    screen.read();
     assert_eq!(screen.keys("y"), replace(deletion()));
 }
 
@@ -354,8 +356,8 @@ fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
         screen.expect_absent("C deletes");
         screen.keys(":replace web002");
         screen.press(KeyCode::Enter);
-        screen.keys("y");
-        wait(&mut screen);
+        screen.keys(" ");
+        screen.read();
         let confirmed = ConfirmedReplacement { only_deletes: false, ..deletion() };
         assert_eq!(screen.keys("y"), replace(confirmed), "{min} {percent:?}");
     }
@@ -364,7 +366,7 @@ fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
 #[test]
 fn d_names_the_key_that_deletes_a_clone_that_is_out() {
     let mut screen = after(take_out);
-    screen.keys("Cd");
+    screen.keys("Cnd");
     screen.expect("because it was taken out");
     screen.expect("press C");
     screen.keys("C");

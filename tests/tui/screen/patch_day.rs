@@ -14,7 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 
-use super::session::{Session, cluster};
+use super::session::{Session, cluster, is_change};
 use super::*;
 use crate::assumptions::site::{MINUTE, Site};
 
@@ -85,8 +85,10 @@ impl Desk {
         for key in keys.chars() {
             let code = if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) };
             for task in self.screen.press(code) {
-                if let Task::Send(command) = task {
-                    self.control_loop.commands.send(command).await.unwrap();
+                match task {
+                    Task::Send(command) => self.control_loop.commands.send(command).await.unwrap(),
+                    Task::QuitAfterSeries => self.screen.app.quit_after_series(),
+                    _ => {}
                 }
             }
         }
@@ -161,8 +163,9 @@ async fn marked_droplets_are_rebooted_in_turn_and_a_stop_leaves_the_rest_marked(
         desk.screen.expect(text);
     }
     desk.keys("b").await;
-    desk.screen.expect("Left: web003, web-base");
-    desk.keys("w").await;
+    desk.screen.expect("Stop the series?");
+    desk.screen.expect("after web003, with 1 droplet left");
+    desk.keys("y").await;
     desk.screen.expect("stops after this step");
 
     desk.wait_for("b goes on").await;
@@ -217,6 +220,7 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     let runs = ["web003", "web002", "web001"].map(|name| format!("{name}: update `now`"));
     assert_eq!(*desk.shell.runs.lock().unwrap(), runs);
 
+    desk.let_pass(GLANCE).await;
     desk.keys("ib").await;
     desk.screen.expect("Reboot 3 marked droplets?");
 }
@@ -351,6 +355,106 @@ async fn a_release_stops_a_series_after_its_present_step() {
     assert_eq!(desk.rebooted(), ["web001"]);
 }
 
+/// Returns a desk at which web001 is being rebooted, and three more droplets follow.
+async fn during_series() -> Desk {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys(":reboot web001 web002 web003 web004\n").await;
+    desk.keys("y").await;
+    desk.wait_for("Rebooting web001").await;
+    desk
+}
+
+fn press_ctrl_c(screen: &mut Screen) -> Vec<Task> {
+    let tasks = screen.press_early(KeyCode::Char('c'), KeyModifiers::CONTROL);
+    screen.draw();
+    tasks
+}
+
+#[tokio::test(start_paused = true)]
+async fn during_a_series_ctrl_c_closes_a_prompt_then_asks_and_then_quits() {
+    let mut desk = during_series().await;
+    for keys in [":doctro", "/web", "?", "u", "b", "L"] {
+        desk.screen.keys(keys);
+        assert_eq!(press_ctrl_c(&mut desk.screen), [], "{keys}");
+        desk.screen.expect_absent("Quit, and stop");
+
+        assert_eq!(press_ctrl_c(&mut desk.screen), [], "{keys}");
+        desk.screen.expect("Quit, and stop the series?");
+        assert_eq!(press_ctrl_c(&mut desk.screen), [Task::Quit], "{keys}");
+        desk.screen.press(KeyCode::Esc);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ctrl_c_that_does_not_quit_still_drops_a_change_that_is_held() {
+    let desk = during_series().await;
+    let mut session = Session::new(cluster(false), "");
+    session.screen = desk.screen;
+    session.type_keys("GDy", 200).send("\x03", 0).screen.expect("change was not started");
+    assert_eq!(session.changes(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn quitting_waits_for_the_step_of_a_series_unless_its_box_is_cleared() {
+    let mut desk = during_series().await;
+    desk.keys("q ").await;
+    desk.screen.expect("This stops the series at once");
+    assert_eq!(desk.screen.keys("y"), [Task::Quit]);
+
+    desk.keys("qy").await;
+    desk.keys("un").await;
+    desk.screen.expect_absent("Quitting after this step");
+
+    desk.keys("qy").await;
+    assert_eq!(press_ctrl_c(&mut desk.screen), [Task::Quit]);
+    while !desk.screen.app.is_due_to_quit() {
+        desk.screen.expect("Quitting after this step");
+        desk.let_pass(GLANCE).await;
+    }
+    assert_eq!(desk.rebooted(), ["web001"]);
+    assert_eq!(desk.count_behind_balancer(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn quitting_does_not_wait_for_a_droplet_that_is_back_in_the_load_balancer() {
+    let mut desk = during_series().await;
+    desk.keys("q").await;
+    desk.wait_for("[ ] Wait for the end of this step").await;
+    assert_eq!(desk.count_behind_balancer(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_w_stops_a_series_in_the_dialog_of_another() {
+    let mut desk = during_series().await;
+    desk.keys(":run --rolling update\n").await;
+    assert_eq!(desk.screen.keys("y"), []);
+    desk.screen.expect("Stop it (w)");
+    assert_eq!(desk.screen.keys("w"), [Task::Send(Command::StopSeries { cluster: 0 })]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_dialog_of_a_release_says_that_it_stops_the_series() {
+    let mut desk = during_series().await;
+    desk.keys("Nnew snapshot\n").await;
+    desk.screen.expect("This stops the series after web001, with 3 droplets left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_that_comes_too_late_starts_no_reboot() {
+    let mut desk = Desk::open("min = 2").await;
+    desk.keys("j:reboot web002 web003\n").await;
+    desk.keys("y").await;
+    desk.wait_for("The series has rebooted").await;
+    desk.screen.keys("b");
+    desk.screen.expect("The series has just ended");
+    assert!(!desk.screen.keys("y").iter().any(is_change));
+
+    desk.let_pass(GLANCE).await;
+    desk.screen.press(KeyCode::Esc);
+    desk.screen.keys("b");
+    desk.screen.expect("Reboot (y)");
+}
+
 /// Lets the time pass that a dialog needs before it can be confirmed.
 fn read(screen: &mut Screen, seconds: u64) {
     screen.app.stop_time_at(Instant::now() + Duration::from_secs(seconds * 1000));
@@ -428,13 +532,25 @@ fn a_clone_with_the_name_of_a_marked_one_gets_no_command() {
 }
 
 #[test]
-fn a_command_for_all_droplets_asks_twice() {
+fn a_box_turns_a_command_into_a_series() {
+    let mut screen = Screen::new(Fixture::new(4));
+    enter(&mut screen, "j j j :run update");
+    screen.expect("Run on 3 marked droplets at once, while they serve?");
+    screen.keys(" ");
+    screen.expect("Run in turn on 3 marked droplets?");
+    read(&mut screen, 1);
+    let tasks = screen.keys("y");
+    assert!(matches!(tasks[..], [Task::Send(Command::Series { .. })]), "{tasks:?}");
+}
+
+#[test]
+fn a_command_for_all_droplets_at_once_needs_a_tick() {
     let mut screen = Screen::new(Fixture::new(3));
     enter(&mut screen, ":run df -h | tail -1");
-    screen.expect("Run on all 3?");
+    screen.expect("Run on all 3 at once, while they serve?");
     read(&mut screen, 1);
-    assert_eq!(screen.keys("yy"), []);
-    screen.expect("Run on every droplet at once?");
+    assert_eq!(screen.keys("yy "), []);
+    screen.expect("[x] Required: a mistake may hit the whole cluster");
 
     read(&mut screen, 2);
     let tasks = screen.keys("y");

@@ -1,4 +1,4 @@
-//! Rebooting a droplet: cutting the power and interrupting jobs have confirmations of their own.
+//! Rebooting a droplet: cutting the power needs the palette, and interrupting jobs a tick.
 
 use std::sync::Arc;
 
@@ -55,12 +55,14 @@ fn nothing_can_be_confirmed_at_the_minimum_or_without_changes() {
 }
 
 #[test]
-fn a_worker_needs_a_second_confirmation() {
+fn a_worker_needs_a_tick_for_its_jobs() {
     let mut screen = screen(Fixture::new(3));
     screen.update(|state| Arc::make_mut(&mut state.clusters[0].spec).load_balancer.clear());
     screen.update_observation(|observation| observation.load_balancer = None);
     assert_eq!(screen.keys("by"), []);
-    screen.expect("Interrupt its jobs?");
+    screen.expect("[ ] Required: running jobs may be interrupted");
+    screen.keys(" ");
+    screen.read();
     screen.press(KeyCode::Tab);
     assert_eq!(screen.press(KeyCode::Enter), reboot(Graceful));
 }

@@ -7,7 +7,7 @@ use dropscale::cluster::{
     Image, Lock, Membership, Nonce, OperationTag, Release, ReleaseRecord, ReleaseState, Version,
 };
 use dropscale::model::findings::{Finding, FindingKind};
-use dropscale::scaling::{Change, Operation};
+use dropscale::scaling::{Change, Deployment, Operation};
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 use dropscale::worker::Command;
@@ -17,7 +17,7 @@ use super::{Screen, evaluation, find_again, observation_mut};
 
 const NEW: u64 = 7;
 
-fn with_new_snapshot() -> Screen {
+pub fn with_new_snapshot() -> Screen {
     let mut screen = Screen::new(Fixture::new(3));
     screen.update_observation(|seen| {
         let old = seen.snapshot.clone().unwrap();
@@ -65,13 +65,13 @@ fn the_dialog_of_a_release_warns_that_both_versions_get_requests() {
 fn the_dialogs_of_a_release_and_a_rollback_have_one_sentence_the_price_and_the_time() {
     let mut release = with_new_snapshot();
     release.keys("N");
+    release.press(KeyCode::Enter);
     let mut rollback = after_release(ReleaseState::Accepted, "few");
     rollback.keys("t");
 
     for (mut screen, start) in
         [(release, "Try web-next on one new"), (rollback, "Use web-2025-11 again")]
     {
-        screen.press(KeyCode::Enter);
         screen.resize(80, 24);
         let text = first_paragraph(&screen).join(" ");
         let (sentence, rest) = text.split_once(". ").unwrap();
@@ -175,15 +175,33 @@ fn a_rejected_snapshot_is_called_so_and_not_preselected() {
     screen.expect_absent("Release web-next?");
 }
 
+/// Presses `y`, and returns the release that this starts.
+fn confirm(screen: &mut Screen) -> Deployment {
+    match &screen.keys("y")[..] {
+        [Task::Send(Command::Run { operation, .. })]
+            if let Change::Deploy(deployment) = &operation.change =>
+        {
+            deployment.clone()
+        }
+        tasks => panic!("{tasks:?}\n{}", screen.text()),
+    }
+}
+
 #[test]
-fn going_back_first_offers_to_retire_the_base_droplet() {
+fn t_and_y_roll_back_at_once_and_retire_a_base_droplet_with_the_bad_version() {
     let mut screen = after_release(ReleaseState::Accepted, "few");
     screen.keys("Rt");
-    screen.expect("The base droplet runs the bad version");
-    screen.press(KeyCode::Enter);
-    screen.expect("takes the place");
+    screen.expect("[x] Let a clone take the place of web-base");
+    screen.expect("It runs the bad version, and stops serving it.");
     screen.expect("Do not delete it: its");
     screen.expect("hold the state of the cluster");
+    assert!(confirm(&mut screen).prefers_retirement);
+
+    assert_eq!(screen.keys("t y"), []);
+    screen.expect("It runs the bad version, and goes on serving it.");
+    screen.expect_absent("Do not delete it");
+    screen.read();
+    assert_eq!(confirm(&mut screen).retires_base, Some(false));
 }
 
 fn set_maximum(screen: &mut Screen, max: usize) {
@@ -201,18 +219,23 @@ fn going_back_offers_one_more_droplet_if_that_saves_a_round() {
         });
         set_maximum(&mut screen, max);
         screen.keys("t");
-        screen.press(KeyCode::Enter);
         let text = screen.text();
-        assert_eq!(text.contains("The maximum slows the rollback down"), is_offered, "{text}");
-        if is_offered {
-            screen.press(KeyCode::Enter);
-        }
+        assert_eq!(text.contains("[x] Allow one droplet beyond the limits"), is_offered, "{text}");
         screen.expect("with up to 3 extra droplets");
+        assert_eq!(confirm(&mut screen).release.has_extra, is_offered);
+
+        if is_offered {
+            screen.keys("tj ");
+            screen.expect("with up to 2 extra droplets");
+            screen.read();
+            let rollback = confirm(&mut screen);
+            assert!(rollback.prefers_retirement && !rollback.release.has_extra);
+        }
     }
 }
 
 #[test]
-fn a_release_at_the_maximum_still_asks_about_the_base_droplet() {
+fn a_release_at_the_maximum_requires_its_extra_droplet_and_still_asks_about_the_base_droplet() {
     let mut screen = with_new_snapshot();
     screen.update_observation(|seen| {
         let built = Image { droplet: None, ..seen.snapshots[1].clone() };
@@ -221,10 +244,15 @@ fn a_release_at_the_maximum_still_asks_about_the_base_droplet() {
     });
     set_maximum(&mut screen, 3);
     screen.keys("N");
-    for question in ["The maximum is reached", "The base droplet runs another", "takes the place"] {
-        screen.press(KeyCode::Enter);
-        screen.expect(question);
-    }
+    screen.press(KeyCode::Enter);
+    screen.expect("[ ] Required: allow one droplet beyond the limits");
+    screen.expect("[x] Let a clone take the place of web-base");
+    assert_eq!(screen.keys("y"), []);
+
+    screen.keys(" ");
+    screen.read();
+    let release = confirm(&mut screen);
+    assert!(release.release.has_extra && release.prefers_retirement);
 }
 
 #[test]
@@ -244,9 +272,7 @@ fn only_a_rollback_goes_before_the_canary_of_a_release() {
         screen.keys(keys);
         screen
     };
-    let mut rollback = during_canary("t");
-    rollback.expect("The base droplet runs the bad version");
-    rollback.press(KeyCode::Enter);
+    let rollback = during_canary("t");
     rollback.expect("Starts before the rest of the release.");
 
     let take_out = during_canary("D");

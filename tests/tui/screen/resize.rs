@@ -400,19 +400,32 @@ fn queue_workers() -> Screen {
 }
 
 #[test]
-fn removing_a_queue_worker_with_its_jobs_takes_a_second_question() {
+fn removing_a_queue_worker_with_its_jobs_takes_a_tick_for_these_workers() {
     let mut screen = queue_workers();
-    assert_eq!(screen.keys("dy"), []);
-    screen.expect("Interrupt its jobs?");
-    screen.expect("This deletes web003");
-    assert_eq!(screen.press(KeyCode::Enter), []);
-    screen.expect("Cancelled");
+    assert_eq!(screen.keys("dyy"), []);
+    screen.expect("[ ] Required: running jobs may be interrupted");
+    assert_eq!(screen.keys(" y"), []);
+    screen.expect("Not confirmed: a box has only just changed");
 
-    let mut screen = queue_workers();
-    assert_eq!(screen.keys("ddyy"), []);
-    screen.expect("Interrupt their jobs?");
-    screen.press(KeyCode::Tab);
-    assert_eq!(screen.press(KeyCode::Enter), [down_to(2, &[clone(3), clone(2)])]);
+    screen.keys("d");
+    screen.read();
+    assert_eq!(screen.keys("y"), [], "the tick was for web003 alone");
+    screen.keys(" ");
+    screen.read();
+    assert_eq!(screen.keys("y"), [down_to(2, &[clone(3), clone(2)])]);
+}
+
+#[test]
+fn enter_ticks_a_box_if_no_other_key_does() {
+    for keys in ["d", "Gb"] {
+        let mut screen = with_keys("keep = []");
+        super::one_dialog::make_workers(&mut screen);
+        screen.keys(keys);
+        screen.expect("may be interrupted (enter)");
+        screen.press(KeyCode::Enter);
+        screen.read();
+        assert_eq!(screen.keys("y").len(), 1, "{}", screen.text());
+    }
 }
 
 #[test]

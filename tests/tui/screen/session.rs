@@ -95,18 +95,21 @@ impl Session {
     /// Returns everything but what only reads, after the input has ended.
     pub fn changes(&mut self) -> Vec<Task> {
         self.send("", 3000);
-        let is_change = |task: &Task| match task {
-            Task::Send(command) => !matches!(
-                command,
-                Command::Refresh { .. }
-                    | Command::ReadLock { .. }
-                    | Command::Focus { .. }
-                    | Command::Show { .. }
-                    | Command::Range { .. }
-                    | Command::Inspect { .. }
-            ),
-            other => matches!(other, Task::Ssh(_) | Task::StartJob(_) | Task::EditConfig { .. }),
-        };
         self.tasks.drain(..).filter(is_change).collect()
+    }
+}
+
+pub fn is_change(task: &Task) -> bool {
+    match task {
+        Task::Send(command) => !matches!(
+            command,
+            Command::Refresh { .. }
+                | Command::ReadLock { .. }
+                | Command::Focus { .. }
+                | Command::Show { .. }
+                | Command::Range { .. }
+                | Command::Inspect { .. }
+        ),
+        other => matches!(other, Task::Ssh(_) | Task::StartJob(_) | Task::EditConfig { .. }),
     }
 }

@@ -237,8 +237,7 @@ async fn the_list_and_the_palette_retire_the_base_droplet_by_default() {
     let mut terminal = Terminal::open(&bench).await;
     terminal.screen.keys("Nbuilt");
     terminal.screen.press(KeyCode::Enter);
-    terminal.screen.expect("The base droplet runs another version");
-    terminal.screen.press(KeyCode::Enter);
+    terminal.screen.expect("[x] Let a clone take the place of web-base");
     terminal.screen.expect("One more clone takes the place of web-base");
 
     for (line, text) in [
@@ -492,6 +491,8 @@ async fn a_waiting_take_out_is_withdrawn_alone() {
     terminal.keys("jDy").await;
     terminal.keys("D").await;
     terminal.screen.expect("You have confirmed this already: take web001 out.");
+    terminal.screen.expect("Withdraw it (w)");
+    assert_eq!(terminal.screen.keys("y"), []);
     terminal.keys("w").await;
 
     terminal.until(|cluster| !started(cluster).is_empty()).await;

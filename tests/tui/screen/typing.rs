@@ -1,8 +1,11 @@
 //! Text that is typed into the wrong pane, and the keys of people and scripts that resemble it.
 
+use dropscale::cluster::ReleaseState;
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::one_dialog::make_workers;
+use super::release::after_release;
 use super::resize::with_keys;
 use super::session::{Session, TEXT_WARNING, cluster};
 use super::*;
@@ -64,7 +67,7 @@ const WORDS: [&str; 48] = [
 ];
 
 /// The keys that open every page and dialog. Text fields are left out, because they take text.
-const PLACES: [&str; 29] = [
+const PLACES: [&str; 31] = [
     "",
     "j",
     "j\r",
@@ -83,6 +86,8 @@ const PLACES: [&str; 29] = [
     "j j ",
     "j j b",
     ":run --rolling id\r",
+    ":run id\r",
+    "Nnew\r",
     "?",
     "s",
     "x",
@@ -131,6 +136,89 @@ proptest! {
         }
         prop_assert_eq!(session.changes(), []);
     }
+
+    #[test]
+    fn shell_lines_and_prose_tick_and_confirm_no_box(
+        line in any_line(),
+        pauses_ms in any_pace(),
+        dialog in 0..BOX_DIALOGS.len(),
+        is_open: bool,
+        start in select(&["", " "]),
+    ) {
+        let (prepare, keys) = BOX_DIALOGS[dialog];
+        let mut session = with_boxes(prepare);
+        if is_open {
+            session.type_keys(keys, 100).send("", 2000);
+        }
+        for (key, pause_ms) in format!("{start}{line}\r").chars().zip(pauses_ms.into_iter().cycle()) {
+            session.send(&key.to_string(), pause_ms);
+        }
+        prop_assert_eq!(session.changes(), []);
+    }
+}
+
+/// Prepares a screen on which some keys open a dialog with boxes.
+type BoxDialog = (fn(&mut Screen), &'static str);
+
+const BOX_DIALOGS: [BoxDialog; 6] = [
+    (|screen| *screen = after_release(ReleaseState::Accepted, "few"), "t"),
+    (|screen| named_keys::observe(screen, |it| named_keys::take_out(&mut it.members[2])), "gC"),
+    (make_workers, "d"),
+    (make_workers, "jb"),
+    (|_| {}, ":run id\r"),
+    (|_| {}, ":run --rolling --on web001,web002 id\r"),
+];
+
+/// Text in which a space comes before the keys that answer.
+const TICKING_TEXTS: [&str; 11] = [
+    " you",
+    " yes",
+    " yes\r",
+    " y\r",
+    " yy\r",
+    " \t\r",
+    "  yum update\r",
+    " j y",
+    " yyyy-mm-dd",
+    " y = 3",
+    "j yarn",
+];
+
+fn with_boxes(prepare: fn(&mut Screen)) -> Session {
+    let mut session = Session::new(cluster(false), "").with_passing_time();
+    prepare(&mut session.screen);
+    session
+}
+
+#[test]
+fn text_that_ticks_a_box_does_not_confirm_its_dialog() {
+    let typings: Vec<_> = pairs(TICKING_TEXTS, [0, 60, 150, 300]).collect();
+    for ((prepare, keys), (text, pause_ms)) in sample(13, pairs(BOX_DIALOGS, typings)) {
+        let mut session = with_boxes(prepare);
+        session.type_keys(keys, 100).send("", 2000).screen.expect("› [");
+        assert_eq!(session.type_keys(text, pause_ms).changes(), [], "{keys:?} {text:?} {pause_ms}");
+
+        // The text may also open the dialog itself.
+        let mut session = with_boxes(prepare);
+        let changes = session.type_keys(keys, pause_ms).type_keys(text, pause_ms).changes();
+        assert_eq!(changes, [], "{keys:?} with {text:?} at {pause_ms}");
+    }
+}
+
+#[test]
+fn a_person_can_tick_a_box_and_confirm() {
+    for (prepare, keys) in sample(2, BOX_DIALOGS) {
+        let mut session = with_boxes(prepare);
+        session.type_keys(keys, 100).type_keys(" ", 200).send("", 1000);
+        assert_eq!(session.send("y", 0).changes().len(), 1, "{keys:?}");
+    }
+}
+
+#[test]
+fn the_space_after_a_word_closes_the_dialog_that_the_word_has_opened() {
+    let mut session = with_boxes(BOX_DIALOGS[0].0);
+    session.type_keys("it ", 200).screen.expect(TEXT_WARNING);
+    assert_eq!(session.send("", 2000).type_keys("yes", 200).changes(), []);
 }
 
 #[test]
@@ -240,12 +328,12 @@ fn y_with_enter_confirms_once() {
 }
 
 #[test]
-fn y_with_enter_leaves_a_second_question_open() {
+fn y_with_enter_leaves_a_dialog_with_an_empty_box_open() {
     let mut session = open("j", false);
     session.screen.update(|state| Arc::make_mut(&mut state.clusters[0].spec).load_balancer.clear());
     session.screen.update_observation(|seen| seen.load_balancer = None);
     assert_eq!(session.send("b", 2).send("y\r", 0).changes(), []);
-    session.screen.expect("Interrupt its jobs?");
+    session.screen.expect("tick the required box first");
 }
 
 #[test]
@@ -258,7 +346,7 @@ fn a_y_that_does_not_count_says_so() {
     }
 
     let mut session = open("jA", false);
-    session.send("y", 0).screen.expect("Not confirmed: there is nothing to confirm");
+    session.send("y", 0).screen.expect("Not confirmed: that is not possible");
 
     let mut session = open("u", false);
     session.screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));

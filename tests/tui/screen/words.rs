@@ -87,8 +87,7 @@ impl State {
             Self::CloneSelected => "by",
             Self::AutoscalingHere | Self::PausedHere => "a",
             Self::AutoscalingElsewhere => "ap",
-            Self::Releasing => "ty",
-            Self::AfterRelease => "t\ry",
+            Self::Releasing | Self::AfterRelease => "ty",
         }
     }
 }

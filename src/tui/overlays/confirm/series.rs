@@ -2,9 +2,10 @@
 
 use std::num::NonZeroUsize;
 
-use super::text::{STILL_READING, warnings};
-use super::{Confirm, ConfirmedEffect, Dialog, Question};
-use crate::config::keymap::{KeyAction, KeyContext};
+use super::question::{Dialog, Ticks};
+use super::text::{STILL_READING, box_for_jobs, explain_waiting, warnings};
+use super::{Confirm, Question};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::Change;
 use crate::control::worker::series::{Offer, RollingSeries, RollingWork, SeriesDroplet};
 use crate::control::worker::{Command, ConfirmedSeries, SeriesPreview, SeriesState};
@@ -14,6 +15,7 @@ use crate::model::cluster::{Advice, Droplet, DropletId, Observation, format_dura
 use crate::model::policy::Refusal;
 use crate::tui::job::{Job, JobKind, STILL_RUNNING};
 use crate::tui::marks::DropletChoice;
+use crate::tui::overlays::dialog::{BoxKind, Checkbox};
 use crate::tui::view::{Context, Effect, Task};
 use crate::util::amount::plural;
 use crate::util::text::{capitalize, escape};
@@ -82,8 +84,10 @@ pub(super) fn explain_series(context: &Context, request: &SeriesRequest) -> Dial
         return explain_running_series(running, context);
     }
     let title = match request.work {
-        RollingWork::Reboot(_) => capitalize(request.work.verb().imperative("").trim_end()),
-        RollingWork::Command { .. } => "Run a command".to_owned(),
+        RollingWork::Reboot(_) => {
+            format!("{}?", capitalize(request.work.verb().imperative("").trim_end()))
+        }
+        RollingWork::Command { .. } => "Run a command in turn?".to_owned(),
     };
     let refuse = |why: &str| Dialog::explaining(&title, context.sentence(why));
     let Some(observation) = cluster.observation() else { return refuse(STILL_READING) };
@@ -128,15 +132,14 @@ fn describe_series(
 
     let mut cautions = offer.as_ref().map_or_default(|offer| offer.addition.warnings.texts());
     let mut requests = offer.as_ref().map_or_default(|offer| offer.addition.requests.clone());
-    let mut next = None;
+    let mut boxes = Vec::new();
     if let Some(mut reboots) = plan.reboots {
         if context.review().is_some_and(|review| review.has_sticky_sessions) {
             reboots.warn_of_sticky_sessions();
         }
         let leaving: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
         cautions.extend(context.cluster.warnings_in_turn(&reboots.warnings, &leaving));
-        let interrupts_jobs = reboots.change.question_about_jobs(&context.cluster.spec).is_some();
-        next = interrupts_jobs.then(|| Question::SeriesJobs(request.clone()));
+        boxes.extend(box_for_jobs(&reboots.change, context));
         requests.extend(reboots.requests);
     } else {
         cautions.extend(series.skipped.iter().map(|skipped| Advice::from(skipped.describe())));
@@ -164,7 +167,8 @@ fn describe_series(
         requests,
         button: Some(button),
         needs_reading: true,
-        effect: ConfirmedEffect { tasks: vec![Task::Send(start)], next, droplets: None },
+        boxes,
+        effect: Task::Send(start).into(),
         ..Dialog::default()
     }
 }
@@ -177,19 +181,27 @@ fn describe_offer(offer: &Offer, context: &Context) -> String {
 
 fn describe_order(series: &RollingSeries, droplets: &[SeriesDroplet], context: &Context) -> String {
     let spec = &context.cluster.spec;
-    let place = if spec.has_load_balancer() { " outside the load balancer" } else { "" };
     if let [only] = droplets {
         let work = if series.work.command().is_some() { "runs it" } else { "restarts" };
-        return format!("{} {work}{place}.", only.name);
+        return format!("{} {work}{}.", only.name, describe_place(context));
     }
 
-    let count = match series.work.batch_size() {
+    let is_checked = spec.has_load_balancer() || spec.has_own_checks();
+    let promise = if is_checked { ", each healthy before the next" } else { "" };
+    format!("{}{promise}:\n{}", describe_pace(&series.work, context), list_names(droplets))
+}
+
+/// Returns words such as "One at a time outside the load balancer".
+fn describe_pace(work: &RollingWork, context: &Context) -> String {
+    let count = match work.batch_size() {
         1 => "One".to_owned(),
         count => count.to_string(),
     };
-    let is_checked = spec.has_load_balancer() || spec.has_own_checks();
-    let promise = if is_checked { ", each healthy before the next" } else { "" };
-    format!("{count} at a time{place}{promise}:\n{}", list_names(droplets))
+    format!("{count} at a time{}", describe_place(context))
+}
+
+fn describe_place(context: &Context) -> &'static str {
+    if context.cluster.spec.has_load_balancer() { " outside the load balancer" } else { "" }
 }
 
 /// Says how to reboot one droplet without waiting for a clone, if only the load asks for that.
@@ -204,54 +216,107 @@ fn describe_way_around(series: &RollingSeries, context: &Context) -> Option<Stri
     Some(format!("To reboot it at once instead, type `{key}reboot {}`.", droplet.name))
 }
 
-pub(super) fn interrupt_series_jobs(context: &Context, request: &SeriesRequest) -> Dialog {
-    let dialog = explain_series(context, request);
-    if dialog.button.is_none() {
-        return dialog;
-    }
-    Dialog {
-        title: "Interrupt running jobs?".to_owned(),
-        button: Some("interrupt jobs"),
-        effect: ConfirmedEffect { next: None, ..dialog.effect },
-        ..dialog
-    }
-}
-
 pub(super) fn explain_stop(context: &Context) -> Dialog {
-    match context.cluster.running_series() {
-        Some(running) => explain_running_series(running, context),
-        None => Dialog::explaining("Series", "The series has ended.".to_owned()),
-    }
-}
-
-fn explain_running_series(running: &SeriesState, context: &Context) -> Dialog {
-    let series = &running.series;
-    let mut lines = Vec::new();
-    if !series.done.is_empty() {
-        lines.push(format!("Done: {}", list_names(&series.done)));
-    }
-    if !series.waiting.is_empty() {
-        lines.push(format!("Left: {}", list_names(&Vec::from(series.waiting.clone()))));
-    }
-
-    let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
-    let advice = if running.is_halting {
-        "It stops after its present step.".to_owned()
-    } else {
-        format!("Press `{key}` to stop it after its present step.")
+    const TITLE: &str = "Stop the series?";
+    let Some(running) = context.cluster.running_series() else {
+        return Dialog::explaining(TITLE, "The series has ended.");
     };
-    Dialog {
-        command: series.work.command().map(|command| command.line.clone()),
-        stops_series: true,
-        ..Dialog::explaining(
-            "A series is running",
-            format!("{}\n\n{advice} The droplets that are left are then marked.", lines.join("\n")),
-        )
+    let mut dialog = describe_running_series(TITLE, running, context);
+    if !running.is_halting {
+        dialog.button = Some("stop");
+        dialog.is_about_series = true;
+        dialog.effect =
+            Task::Send(Command::StopSeries { cluster: context.settings.cluster }).into();
     }
+    dialog
 }
 
-pub(super) fn explain_run(context: &Context, request: &RunRequest) -> Dialog {
-    let refuse = |why: &str| Dialog::explaining("Run a command", context.sentence(why));
+/// Refuses another series. Here, `y` was meant to start something, so it stops nothing.
+fn explain_running_series(running: &SeriesState, context: &Context) -> Dialog {
+    let mut dialog = describe_running_series("Start another series?", running, context);
+    dialog.text.insert_str(0, "A series is running, and only one can run at a time.\n\n");
+    if !running.is_halting {
+        let stop = Command::StopSeries { cluster: context.settings.cluster };
+        dialog.withdrawal = Some(("stop it", stop));
+    }
+    dialog
+}
+
+fn describe_running_series(title: &str, running: &SeriesState, context: &Context) -> Dialog {
+    let series = &running.series;
+    let (current, left) = split_at_step(running);
+    let mut lines = Vec::new();
+    for (label, droplets) in [("Done:", &series.done), ("Now: ", &current), ("Left:", &left)] {
+        if !droplets.is_empty() {
+            lines.push(format!("{label} {}", list_names(droplets)));
+        }
+    }
+
+    let stops = if running.is_halting { "It is already stopping" } else { "A stop takes effect" };
+    let mut text = format!("{}\n\n{stops} {}.", lines.join("\n"), describe_rest(running));
+    if !left.is_empty() {
+        text += " What is left is then marked";
+        if series.work == RollingWork::Reboot(RebootMethod::Graceful) {
+            let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Reboot));
+            text = format!("{text}, so that `{key}` goes on");
+        }
+        text.push('.');
+    }
+    let command = series.work.command().map(|command| command.line.clone());
+    Dialog { command, ..Dialog::explaining(title, text) }
+}
+
+/// Returns the droplets of the running step, and those that a stop would leave.
+fn split_at_step(running: &SeriesState) -> (Vec<SeriesDroplet>, Vec<SeriesDroplet>) {
+    let has_step = running.running_step().is_some();
+    running.series.waiting.iter().cloned().partition(|it| has_step && running.is_at(it.id))
+}
+
+/// Completes a sentence such as "The series stops".
+pub(super) fn describe_rest(running: &SeriesState) -> String {
+    let (current, left) = split_at_step(running);
+    let left = plural(left.len(), "droplet");
+    if current.is_empty() {
+        return format!("before its next droplet, with {left} left");
+    }
+    format!("after {}, with {left} left", list_names(&current))
+}
+
+/// Explains a command, which runs at once or in turn. `batch_size` is given with `--rolling`.
+pub(super) fn explain_command(
+    context: &Context,
+    request: &RunRequest,
+    batch_size: Option<NonZeroUsize>,
+    ticks: &Ticks,
+) -> Dialog {
+    let is_in_turn = ticks.get(&BoxKind::InTurn).copied().unwrap_or(batch_size.is_some());
+    let batch_size = batch_size.unwrap_or(NonZeroUsize::MIN);
+    let work = RollingWork::Command { command: request.command.clone(), batch_size };
+    let label = describe_pace(&work, context);
+
+    let mut dialog = if !is_in_turn {
+        explain_run(context, request)
+    } else if let Some(change) = context.cluster.waiting_change() {
+        explain_waiting(change, context)
+    } else {
+        explain_series(context, &SeriesRequest { work, droplets: request.droplets.clone() })
+    };
+
+    // A refusal only has the box if that has led to it.
+    if dialog.button.is_some() || ticks.contains_key(&BoxKind::InTurn) {
+        let consequence = if is_in_turn {
+            "A failure stops the series."
+        } else {
+            "That is slower, but a failure then stops before it spreads."
+        };
+        let checkbox = Checkbox::option(BoxKind::InTurn, label, is_in_turn);
+        dialog.boxes.push(checkbox.with_consequence(consequence));
+    }
+    dialog
+}
+
+fn explain_run(context: &Context, request: &RunRequest) -> Dialog {
+    let refuse = |why: &str| Dialog::explaining("Run a command at once?", context.sentence(why));
     let Some(observation) = context.cluster.observation() else { return refuse(STILL_READING) };
     if context.runs_command() {
         return refuse(STILL_RUNNING);
@@ -271,48 +336,31 @@ pub(super) fn explain_run(context: &Context, request: &RunRequest) -> Dialog {
     chosen.reverse();
     let droplets = chosen.iter().filter_map(|it| observation.droplet(it.id)).cloned().collect();
 
-    let is_for_all = request.droplets == DropletChoice::All;
+    let mut boxes = Vec::new();
+    if request.droplets == DropletChoice::All {
+        boxes.push(Checkbox::required(BoxKind::RunOnAll, "a mistake may hit the whole cluster"));
+    }
     let time = format_duration(command.limit);
-    let text = match &chosen[..] {
-        [only] => format!("{} runs it while it serves, for at most {time}.", only.name),
-        _ => format!(
-            "These droplets run it at the same time while they serve, for at most {time}:\n{}",
-            list_names(&chosen)
+    let (while_serving, text) = match &chosen[..] {
+        [only] => ("while it serves", format!("{} runs it for at most {time}.", only.name)),
+        _ => (
+            "while they serve",
+            format!("These droplets run it together, for at most {time}:\n{}", list_names(&chosen)),
         ),
     };
+    let object = name_droplets(&request.droplets, &chosen);
     let skipped = series.skipped.iter().map(|skipped| Advice::from(skipped.describe()));
     let title = format!("run {}", escape(&command.line));
     Dialog {
-        title: format!("Run on {}?", name_droplets(&request.droplets, &chosen)),
+        title: format!("Run on {object} at once, {while_serving}?"),
         command: Some(command.line.clone()),
         text,
         warnings: warnings(context, skipped.collect()),
-        button: Some("run"),
+        boxes,
+        button: Some("run at once"),
         needs_reading: true,
-        effect: ConfirmedEffect {
-            tasks: vec![Task::StartJob(Job::new(title, JobKind::Run { droplets, command }))],
-            next: is_for_all.then(|| Question::RunOnAll(request.clone())),
-            droplets: None,
-        },
+        effect: Task::StartJob(Job::new(title, JobKind::Run { droplets, command })).into(),
         ..Dialog::default()
-    }
-}
-
-pub(super) fn run_on_all(context: &Context, request: &RunRequest) -> Dialog {
-    let dialog = explain_run(context, request);
-    if dialog.button.is_none() {
-        return dialog;
-    }
-    let palette = context.first_key(KeyContext::Page, KeyAction::Palette);
-    Dialog {
-        title: "Run on every droplet at once?".to_owned(),
-        text: format!(
-            "A mistake in this command hits the whole cluster. To be safer, mark some droplets \
-             first, or use `{palette}run --rolling`."
-        ),
-        button: Some("run on all"),
-        effect: ConfirmedEffect { next: None, ..dialog.effect },
-        ..dialog
     }
 }
 

@@ -1,23 +1,18 @@
 //! What each confirmation says, and what its button does.
 
-use super::{ConfirmedEffect, Dialog, Question};
-use crate::config::keymap::{KeyAction, KeyContext};
+use super::question::{ConfirmedEffect, Dialog};
 use crate::control::next::Situation;
-use crate::control::scaling::{
-    Change, ConfirmedRelease, Kind, Operation, Plan, Resize, Selection, Verb,
-};
-use crate::control::worker::{
-    ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
-};
+use crate::control::scaling::{Change, ConfirmedRelease, Kind, Operation, Plan};
+use crate::control::worker::{Command, ConfirmedReplacement, ConnectionState, WaitingChange};
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
 use crate::model::findings::Place;
 use crate::model::policy::ScalingAction;
 use crate::model::release::UnneededSnapshot;
+use crate::tui::overlays::dialog::{BoxKind, Checkbox};
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_displaced, describe_start, name_change};
 use crate::tui::view::{Context, Task};
 use crate::util::advice;
-use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 pub(super) const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
@@ -56,18 +51,22 @@ fn start_line(change: &WaitingChange, context: &Context) -> String {
 /// Shows the waiting change that leaves no room for another.
 pub(super) fn explain_waiting(change: &WaitingChange, context: &Context) -> Dialog {
     let name = name_change(change, context);
-    let mut lines =
-        vec![format!("You have confirmed this already: {name}."), start_line(change, context)];
-
-    let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
-    if !key.is_empty() {
-        lines.push(format!("Press `{key}` to withdraw it."));
-    }
-    Dialog::explaining("A change is waiting", lines.join("\n\n"))
+    let text = format!(
+        "A change is waiting in its place.\nYou have confirmed this already: {name}.\n\n{}",
+        start_line(change, context)
+    );
+    let cluster = context.settings.cluster;
+    let withdraw = match change.taken_out() {
+        Some(droplet) => Command::WithdrawTakeOut { cluster, droplet },
+        None => Command::Withdraw { cluster },
+    };
+    let withdrawal = Some(("withdraw it", withdraw));
+    Dialog { withdrawal, ..Dialog::explaining("Make another change?", text) }
 }
 
 pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
-    let refuse = |why: &str| Dialog::explaining("Replace", context.sentence(why));
+    let name = context.current_droplet(id).map_or("the clone", |droplet| &droplet.name);
+    let refuse = |why: &str| Dialog::explaining(format!("Replace {name}?"), context.sentence(why));
     let Some(at_start) = context.cluster.at_replacement_of(id) else {
         return refuse(STILL_READING);
     };
@@ -96,31 +95,23 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     };
     let replace = Command::Replace { cluster: context.settings.cluster, confirmed };
     let verb = if plan.only_deletes() { "delete" } else { "replace" };
+    let mut boxes = Vec::new();
+    if plan.ends_protection {
+        let checkbox = Checkbox::required(BoxKind::EndProtection, "its files and logs may be lost");
+        boxes.push(checkbox.with_consequence(format!("{name} was taken out, which protects it.")));
+    }
     Dialog {
-        title: format!("{}?", capitalize(verb)),
+        title: format!("{} {name}?", capitalize(verb)),
+        boxes,
         text: with_start(&outline, &WaitingChange::Replacement(confirmed), context),
         warnings: warnings(context, context.cluster.warnings_in_turn(&summary.warnings, &leaving)),
         requests: summary.requests,
         button: Some(verb),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(replace)],
-            next: plan.ends_protection.then_some(Question::EndProtection(id)),
             droplets: plan.addition.map(|addition| addition.droplets),
         },
         ..Dialog::default()
-    }
-}
-
-pub(super) fn end_protection(context: &Context, id: DropletId) -> Dialog {
-    let dialog = explain_replacement(context, id);
-    let plan = context.cluster.at_replacement_of(id).and_then(|it| it.plan_replacement(id).ok());
-    let Some(plan) = plan.filter(|plan| plan.ends_protection) else { return dialog };
-    Dialog {
-        title: "Delete the clone that is out?".to_owned(),
-        text: plan.describe_protection(),
-        button: Some("delete it"),
-        effect: ConfirmedEffect { next: None, ..dialog.effect },
-        ..dialog
     }
 }
 
@@ -148,7 +139,7 @@ pub(super) fn advise_protection(id: DropletId, context: &Context) -> Option<Stri
 }
 
 pub(super) fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
-    let refuse = |text| Dialog::explaining("Put back", text);
+    let refuse = |text: String| Dialog::explaining("Put back?", text);
     if let [id] = ids
         && let Some(advice) = advise_protection(*id, context)
     {
@@ -185,7 +176,7 @@ pub(super) fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
         text: format!("Stop the removal of {}, and put {place}.", names.join(", ")),
         warnings: obstacles,
         button: Some("put back"),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(put_back)], ..ConfirmedEffect::default() },
+        effect: Task::Send(put_back).into(),
         ..Dialog::default()
     }
 }
@@ -230,9 +221,10 @@ fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnap
 
 pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
     let kind = change.kind();
+    let title = format!("{}?", change.title());
     let mut plan = match plan(context, change) {
         Ok(plan) => plan,
-        Err(why) => return Dialog::explaining(change.title(), context.sentence(&why)),
+        Err(why) => return Dialog::explaining(title, context.sentence(&why)),
     };
 
     if context.review().is_some_and(|review| review.has_sticky_sessions) {
@@ -257,120 +249,19 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
 
     let text = with_start(&effect, &operation.clone().into(), context);
     let run = Command::Run { cluster: context.settings.cluster, operation };
-    let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
-    let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
-
     Dialog {
-        title: format!("{}?", change.title()),
+        title,
         text,
         warnings: warnings(context, cautions),
         requests: plan.requests,
+        boxes: Vec::from_iter(box_for_jobs(change, context)),
         button: Some(kind.words().button),
-        effect: ConfirmedEffect {
-            tasks: vec![Task::Send(run)],
-            next,
-            droplets: Some(plan.droplets),
-        },
+        effect: ConfirmedEffect { tasks: vec![Task::Send(run)], droplets: Some(plan.droplets) },
         ..Dialog::default()
     }
 }
 
-pub(super) fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
-    let dialog = explain_operation(context, change);
-    if dialog.button.is_none() {
-        return dialog;
-    }
-    let Some(title) = change.question_about_jobs(&context.cluster.spec) else { return dialog };
-
-    let effect = ConfirmedEffect { next: None, ..dialog.effect };
-    Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
-}
-
-pub(super) fn remove_workers(context: &Context, resize: &Resize) -> Dialog {
-    let mut names = Vec::new();
-    if let Change::Down(Selection::Droplets(ids)) = &resize.change {
-        let workers = ids.iter().filter_map(|id| context.current_droplet(*id));
-        names.extend(workers.map(|worker| worker.name.as_str()));
-    }
-    if names.is_empty() {
-        return Dialog::explaining("Scale down", "The queue workers are gone already.".to_owned());
-    }
-
-    let title = if names.len() == 1 { "Interrupt its jobs?" } else { "Interrupt their jobs?" };
-    let remove =
-        Command::Resize { cluster: context.settings.cluster, resize: Some(resize.clone()) };
-    Dialog {
-        title: title.to_owned(),
-        text: format!(
-            "This deletes {} without waiting for running jobs, because `clone.drain` is not set.",
-            names.join(", ")
-        ),
-        button: Some("interrupt jobs"),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(remove)], ..ConfirmedEffect::default() },
-        ..Dialog::default()
-    }
-}
-
-/// Says what quitting does to the work on one cluster.
-fn describe_interruptions(cluster: &ClusterState, is_demo: bool) -> Vec<String> {
-    let observation = cluster.observation();
-    let mut sentences = Vec::new();
-    let halfway = |work: String| format!("dropscale is still {work}, and would stop halfway.");
-    let next =
-        if is_demo { "" } else { " The next scaling operation, on any machine, finishes it." };
-    if let Some(operation) = cluster.unfinished_change() {
-        sentences.push(halfway(operation.describe_work()) + next);
-    } else if let Some(clone) = cluster.being_replaced.and_then(|id| observation?.droplet(id)) {
-        sentences.push(halfway(Verb::REPLACE.ongoing(&clone.name)));
-    }
-
-    if let Some(running) = cluster.running_series() {
-        let left = plural(running.series.waiting.len(), "droplet");
-        sentences.push(format!("This stops the series at once, with {left} left."));
-        if let Some(step) = running.running_step() {
-            sentences.push(halfway(step.describe_work()) + next);
-        }
-    }
-    if let Some(name) = cluster.awaited_snapshot() {
-        sentences.push(format!("Snapshot {name} is still taken, but not released."));
-    }
-    for change in cluster.waiting_changes() {
-        let (verb, object) = change.action(observation);
-        let name = verb.imperative(&object);
-        sentences.push(format!("This cancels the change that is waiting: {name}."));
-    }
-    sentences
-}
-
-pub(super) fn quit(context: &Context) -> Dialog {
-    let mut lines = Vec::new();
-    for cluster in &context.state.clusters {
-        for sentence in describe_interruptions(cluster, context.state.demo) {
-            if context.state.clusters.len() > 1 {
-                lines.push(format!("{}: {sentence}", cluster.spec.name));
-            } else {
-                lines.push(sentence);
-            }
-        }
-    }
-
-    if context.runs_command() {
-        lines.push("The command on the droplets is interrupted, and may keep running.".to_owned());
-    }
-    if context.state.clusters.iter().any(|cluster| cluster.auto) {
-        let elsewhere = if context.state.demo {
-            ""
-        } else {
-            ", unless `dropscale auto --watch` runs elsewhere"
-        };
-        lines.push(format!("Autoscaling stops{elsewhere}."));
-    }
-    if lines.is_empty() {
-        lines.push("Nothing is running any more.".to_owned());
-    }
-
-    let effect = ConfirmedEffect { tasks: vec![Task::Quit], ..ConfirmedEffect::default() };
-    let title = "Quit?".to_owned();
-    let text = lines.join("\n\n");
-    Dialog { title, text, button: Some("quit"), effect, ..Dialog::default() }
+/// Returns the box that has to be ticked if a change can interrupt a running job.
+pub(super) fn box_for_jobs(change: &Change, context: &Context) -> Option<Checkbox> {
+    change.question_about_jobs(&context.cluster.spec).map(|_| Checkbox::for_jobs())
 }

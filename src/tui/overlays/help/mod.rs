@@ -149,8 +149,8 @@ impl View for Help {
         KeyContext::List
     }
 
-    fn borrowed_keys(&self) -> &'static [KeyAction] {
-        &[KeyAction::Palette]
+    fn borrowed_keys(&self) -> Vec<KeyAction> {
+        vec![KeyAction::Palette]
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {

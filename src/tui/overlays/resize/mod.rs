@@ -8,11 +8,10 @@ mod text;
 
 use std::cmp::Ordering;
 use std::mem;
-use std::time::Instant;
 
 use choice::{Choice, Start, Wanted};
 use keep::Keep;
-use proposal::{Consent, Proposal};
+use proposal::{Consent, Proposal, ProposedAction};
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Stylize;
@@ -20,10 +19,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Block;
 use text::Text;
 
-use super::confirm::{Confirm, NotConfirmed, Question, TIME_TO_READ};
 use super::dialog::{
-    WIDTH, WIDTH_WITH_REQUESTS, count_rows, draw_buttons, draw_frame, size_for, usual_buttons,
-    warning,
+    BoxKind, Checkbox, DialogArea, DialogFrame, Guard, Ignored, WIDTH, WIDTH_WITH_REQUESTS,
+    count_rows, tick_action, usual_buttons, warning,
 };
 use super::{LimitsDialog, confirm_replacement};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
@@ -31,8 +29,8 @@ use crate::control::scaling::{Change, Plan, Resize, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::DropletId;
 use crate::model::policy::Refusal;
-use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, note, scrolled, scrolled_text};
+use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::widgets::{boxed_panel, note, scrolled};
 use crate::util::amount::plural;
 
 const MORE: KeyAction = KeyAction::Operate(KeyOperation::Up);
@@ -46,9 +44,9 @@ pub struct ResizeDialog {
     /// Enter then ends the typing, and must neither confirm nor discard it.
     selected: Option<KeyAction>,
     scroll: u16,
-    /// The plan after the last frame or key, to notice changes that the user has not made.
-    known: Option<Consent>,
-    changed_at: Option<Instant>,
+    guard: Guard<Consent>,
+    /// The plan whose jobs the user has allowed to be interrupted.
+    interruptible: Option<Consent>,
     drawn: Option<Drawn>,
     needs_frame: bool,
     /// The clone that the drawn refusal advises to delete with the key for a replacement.
@@ -77,8 +75,8 @@ impl ResizeDialog {
             reason: None,
             selected: Some(KeyAction::Back),
             scroll: 0,
-            known: None,
-            changed_at: None,
+            guard: Guard::new(),
+            interruptible: None,
             drawn: None,
         }
     }
@@ -137,7 +135,7 @@ impl ResizeDialog {
         let cause = if has_changed { ": the cluster has changed" } else { "" };
         dialog.reason = Some(format!("{activity} to {droplets} was not started{cause}"));
         // The first plan counts as a change, since the user does not expect a question.
-        dialog.known = Some(Consent::Nothing);
+        dialog.guard.follow(Consent::Nothing, context);
         Some(dialog)
     }
 
@@ -152,11 +150,9 @@ impl ResizeDialog {
         }
 
         let consent = proposal.as_ref().map_or_default(Proposal::consent);
-        if self.known.as_ref().is_some_and(|known| *known != consent) {
-            self.changed_at = Some(context.instant);
+        if self.guard.follow(consent, context) {
             self.deselect_accept();
         }
-        self.known = Some(consent);
         proposal
     }
 
@@ -166,8 +162,35 @@ impl ResizeDialog {
         }
     }
 
-    fn has_just_changed(&self, context: &Context) -> bool {
-        self.changed_at.is_some_and(|at| context.time_since(at) <= TIME_TO_READ)
+    /// Returns the box of a plan. Only an addition can be kept, and only a removal interrupts jobs.
+    fn checkbox(&self, proposal: &Proposal) -> Option<Checkbox> {
+        if let Keep::Possible(limits) = proposal.keep {
+            let label = format!("Keep at least {} for an hour", limits.min);
+            return Some(Checkbox::option(BoxKind::KeepDroplets, label, proposal.kept.is_some()));
+        }
+        if proposal.button().is_none() || !proposal.plan().is_some_and(Plan::interrupts_jobs) {
+            return None;
+        }
+        let mut checkbox = Checkbox::for_jobs();
+        checkbox.is_ticked = self.interruptible == Some(proposal.consent());
+        Some(checkbox)
+    }
+
+    fn present_checkbox(&self, context: &Context) -> Option<Checkbox> {
+        self.checkbox(&Proposal::new(&self.choice, context)?)
+    }
+
+    fn toggle(&mut self, context: &Context) {
+        let Some(checkbox) = self.present_checkbox(context) else { return };
+        // Keeping an addition does no harm, so it needs no time to be read.
+        if checkbox.kind == BoxKind::KeepDroplets {
+            return self.adjust(KeyAction::Tick, context);
+        }
+        let Some(drawn) = &self.drawn else { return };
+        self.interruptible = checkbox.is_missing().then(|| drawn.consent.clone());
+        self.deselect_accept();
+        self.guard.expect_change();
+        self.guard.delay(Ignored::JustTicked, context.instant);
     }
 
     /// Handles a key that changes the plan.
@@ -178,7 +201,7 @@ impl ResizeDialog {
         let is_too_high = proposal.limit().is_some() && *number > start.count;
         let is_too_low = proposal.limit().is_some() && *number < start.count;
         let lowest = if self.choice.may_delete { 1 } else { start.count };
-        let is_unexpected = self.reason.is_some() && self.has_just_changed(context);
+        let is_unexpected = self.reason.is_some() && self.guard.running_delay(context).is_some();
 
         match action {
             // The user may not have noticed the question, and expects to add a droplet.
@@ -196,16 +219,14 @@ impl ResizeDialog {
             KeyAction::EraseDigit => {
                 self.choice.wanted = Wanted::Typed(proposal.shown_number() / 10);
             }
-            KeyAction::Keep if matches!(proposal.keep, Keep::Possible(_)) => {
-                self.choice.keeps = !self.choice.keeps;
-            }
+            KeyAction::Tick => self.choice.keeps = !self.choice.keeps,
             _ => return,
         }
         self.choice.chosen.retain(|id| start.has(*id));
         self.reason = None;
         self.selected = None;
 
-        self.known = None;
+        self.guard.expect_change();
         self.propose(context);
         // Keys that arrive all at once, such as pasted text, must not delete a droplet.
         self.needs_frame = self.drawn.is_some() || !self.choice.may_delete;
@@ -213,32 +234,32 @@ impl ResizeDialog {
 
     /// Does what the button says, unless the user cannot have read what it does.
     fn accept(&mut self, context: &Context) -> Vec<Effect> {
-        let Some(proposal) = self.propose(context) else {
-            return NotConfirmed::Impossible.report();
+        let proposal = self.propose(context).filter(|proposal| proposal.button().is_some());
+        let obstacle = match &proposal {
+            None => Some(Ignored::Impossible),
+            Some(it) if self.checkbox(it).is_some_and(|checkbox| checkbox.is_missing()) => {
+                Some(Ignored::NotTicked)
+            }
+            Some(_) => None,
         };
-        if proposal.button().is_none() {
-            return NotConfirmed::Impossible.report();
+        if !self.guard.admits(obstacle, context) {
+            return Vec::new();
         }
-        let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
-        if drawn.consent != proposal.consent() || self.has_just_changed(context) {
-            return NotConfirmed::Changed.report();
-        }
-        if drawn.hides_names {
+
+        if let Some(drawn) = &self.drawn
+            && drawn.hides_names
+        {
             self.scroll = self.scroll.saturating_add(drawn.text_height);
             return vec![Effect::info("It also deletes these")];
         }
-        if proposal.plan().is_some_and(Plan::interrupts_jobs)
-            && let Some(resize) = proposal.resize()
-        {
-            return vec![Effect::overlay(Confirm::new(Question::RemoveWorkers(resize)))];
-        }
-        send(proposal.resize(), context)
+        send(proposal.and_then(|proposal| proposal.resize()), context)
     }
 
     fn press_selected(&mut self, context: &Context) -> Vec<Effect> {
         let button = Proposal::new(&self.choice, context).and_then(|proposal| proposal.button());
         match (self.selected, button) {
             (Some(KeyAction::Accept), _) => self.accept(context),
+            _ if self.guard.expects_enter(context) => Vec::new(),
             (None, Some(label)) => vec![Effect::info(explain_confirmation(label, context))],
             (Some(_), _) | (None, None) => self.cancel(context),
         }
@@ -280,8 +301,8 @@ impl View for ResizeDialog {
         KeyContext::Number
     }
 
-    fn borrowed_keys(&self) -> &'static [KeyAction] {
-        if self.taken_out.is_some() { &[KeyAction::Replace] } else { &[] }
+    fn borrowed_keys(&self) -> Vec<KeyAction> {
+        if self.taken_out.is_some() { vec![KeyAction::Replace] } else { Vec::new() }
     }
 
     fn take_frame_request(&mut self) -> bool {
@@ -302,8 +323,8 @@ impl View for ResizeDialog {
         if proposal.start.waiting.is_some() && proposal.consent() != Consent::Withdrawal {
             hints.push(KeyAction::Withdraw.hint());
         }
-        if matches!(proposal.keep, Keep::Possible(_)) {
-            hints.push(KeyAction::Keep.hint());
+        if self.checkbox(&proposal).is_some() {
+            hints.push((tick_action(context), KeyAction::Tick.label()));
         }
         hints.push(KeyAction::Limits.hint());
         hints
@@ -312,6 +333,12 @@ impl View for ResizeDialog {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         let page = self.drawn.as_ref().map_or(0, |drawn| drawn.text_height);
         match action {
+            _ if action == tick_action(context)
+                && (action == KeyAction::Tick || self.selected != Some(KeyAction::Accept))
+                && self.present_checkbox(context).is_some() =>
+            {
+                self.toggle(context);
+            }
             KeyAction::Accept => return Some(self.accept(context)),
             KeyAction::Open => return Some(self.press_selected(context)),
             KeyAction::Back => return Some(self.cancel(context)),
@@ -327,10 +354,7 @@ impl View for ResizeDialog {
             | KeyAction::Increase
             | KeyAction::Decrease
             | KeyAction::Digit(_)
-            | KeyAction::EraseDigit
-            | KeyAction::Keep => {
-                self.adjust(action, context);
-            }
+            | KeyAction::EraseDigit => self.adjust(action, context),
             KeyAction::SwitchButton => {
                 let selects_accept =
                     self.selected != Some(KeyAction::Accept) && self.drawn.is_some();
@@ -340,6 +364,13 @@ impl View for ResizeDialog {
             _ => self.scroll = scrolled(self.scroll, action, page)?,
         }
         Some(Vec::new())
+    }
+
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
+        if matches!(target, Target::Row(_)) {
+            self.toggle(context);
+        }
+        Vec::new()
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
@@ -360,25 +391,35 @@ impl View for ResizeDialog {
 
         let first_lines = self.first_lines(text, context);
         let lines = [first_lines.clone(), text.map_or_default(Text::details)].concat();
-        let width =
-            if text.is_some_and(Text::lists_requests) { WIDTH_WITH_REQUESTS } else { WIDTH };
-        let (width, height) = size_for(&lines, width.min(area.width));
-        let height = height.max(min_height).min(area.height);
-        let [body, buttons] =
-            draw_frame(frame, area, context, border(proposal, text, context), (width, height));
-        let total = scrolled_text(frame, body, context, &lines, &mut self.scroll);
-
         let button = proposal.and_then(Proposal::button);
         if button.is_none() {
             self.selected = Some(KeyAction::Back);
         }
-        draw_buttons(frame, buttons, context, &usual_buttons(button), self.selected);
+        let mut buttons = usual_buttons(button);
+        if proposal.is_some_and(|it| it.start.waiting.is_some()) && consent != Consent::Withdrawal {
+            buttons.push(KeyAction::Withdraw.hint());
+        }
+
+        let checkbox = proposal.and_then(|proposal| self.checkbox(proposal));
+        let shown = DialogFrame {
+            border: border(proposal, text, context),
+            width: if text.is_some_and(Text::lists_requests) { WIDTH_WITH_REQUESTS } else { WIDTH },
+            min_height,
+            lines: &lines,
+            boxes: checkbox.as_slice(),
+            selected_box: 0,
+            ignored: self.guard.ignored(),
+            buttons: &buttons,
+            selected_button: self.selected,
+        };
+        let DialogArea { height, text: body, has_more_text } =
+            shown.draw(frame, area, context, &mut self.scroll);
+        self.guard.record_frame();
 
         let last_row = usize::from(self.scroll) + usize::from(body.height);
         let hides_names = proposal.is_some_and(|proposal| proposal.removed() > 0)
             && count_rows(&first_lines, body.width) > last_row
             && unchanged.is_none_or(|drawn| drawn.hides_names);
-        let has_more_text = total > usize::from(body.height);
         self.drawn =
             Some(Drawn { consent, hides_names, has_more_text, height, text_height: body.height });
     }
@@ -410,7 +451,12 @@ fn border(proposal: Option<&Proposal>, text: Option<&Text>, context: &Context) -
         Some(Ordering::Less) => FEWER.title(),
         Some(Ordering::Equal) | None => "Scale".to_owned(),
     };
-    boxed_panel(theme, format!("{action}: {}", cluster.spec.name).bold())
+    let title = if proposal.is_some_and(|it| matches!(it.step, ProposedAction::Withdraw)) {
+        "Withdraw the waiting change?".to_owned()
+    } else {
+        format!("{action} {}?", cluster.spec.name)
+    };
+    boxed_panel(theme, title.bold())
         .title(note(Span::styled(limits, theme.label)))
         .border_style(style)
 }
