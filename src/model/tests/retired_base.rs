@@ -76,6 +76,13 @@ fn it_stays_away_for_six_hours_unless_requests_fail_anyway() {
 }
 
 #[test]
+fn errors_that_have_outlasted_its_removal_do_not_remove_it_again() {
+    let removed = failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, Motive::HarmfulDroplet);
+    let added_again = failing(removed, 3, 240.0, 0.15).scaled_to(5, Motive::Other);
+    assert!(!is_removed(&failing(added_again, 4, 240.0, 0.15)));
+}
+
+#[test]
 fn a_single_harmful_trial_is_taken_back_beside_a_retired_base_droplet() {
     let slow = retired(4, 50).fine(30, 220.0).overloaded(4, 220.0, 0.0);
     assert_eq!(slow.desired(), 5);

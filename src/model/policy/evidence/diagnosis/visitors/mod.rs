@@ -46,7 +46,9 @@ pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_
 use trouble::{MAX_GAP_STEPS, Trouble};
 
 use super::{Evidence, Past};
-use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile};
+use crate::model::cluster::{
+    FEW_RESPONSES, Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile,
+};
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
@@ -82,6 +84,8 @@ pub struct Visitors {
     pub plateau: Option<Plateau>,
     pub backfire: Option<Backfire>,
     pub beyond_maximum: Option<BeyondMaximum>,
+    /// Whether the responses would show a droplet that fails its requests, and do not.
+    pub show_no_broken_droplet: bool,
     pub limit: Option<Limit>,
     /// Whether the present trouble began while the limit was probed.
     pub has_probe_failed: bool,
@@ -164,6 +168,7 @@ impl Visitors {
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
         visitors.beyond_maximum = BeyondMaximum::find(trouble_with_proof, &timeline);
+        visitors.show_no_broken_droplet = timeline.lacks_sign_of_broken_droplet();
         visitors.remember(&timeline);
         if !has_targets {
             return visitors;
@@ -310,6 +315,19 @@ impl<'a> Timeline<'a> {
 
     fn age(&self, step: &TrafficStep) -> Duration {
         elapsed(step.at, self.evidence.observation.at)
+    }
+
+    /// Returns true if all droplets that serve now have served during the whole step.
+    fn shows_all(&self, step: &TrafficStep) -> bool {
+        step.serving.is_some_and(|serving| serving > self.present_droplets() as f64 - 0.01)
+    }
+
+    /// Returns true if the newest sample has enough responses to show a broken droplet, but shows none.
+    /// Errors from before the newest droplets joined say nothing about those.
+    fn lacks_sign_of_broken_droplet(&self) -> bool {
+        let Some(newest) = self.newest() else { return false };
+        let has_errors = newest.is_failing() || newest.error_share() > HARMLESS_ERROR_SHARE;
+        newest.responses.all >= FEW_RESPONSES && !(has_errors && self.shows_all(newest))
     }
 
     /// Returns the newest step, unless it is too old to act on.

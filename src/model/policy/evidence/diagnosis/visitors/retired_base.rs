@@ -39,11 +39,17 @@ impl BeyondMaximum {
 
 /// Returns true if requests keep failing, and one droplet could be the cause and could be spared.
 fn may_cause_errors(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
-    let present = timeline.present_droplets() as f64;
-    let fails_with_all = |step: &TrafficStep| {
-        let has_all = step.serving.is_some_and(|serving| serving > present - 0.01);
-        step.is_failing() && has_all && !step.is_in_release
+    // Errors that have outlasted such a removal have another cause.
+    let was_tried = |record: &ScalingRecord| {
+        record.motive() == Motive::HarmfulDroplet && record.at >= trouble.started_at
     };
+    if timeline.evidence.past.records.iter().any(was_tried) {
+        return false;
+    }
+
+    let present = timeline.present_droplets() as f64;
+    let fails_with_all =
+        |step: &TrafficStep| step.is_failing() && timeline.shows_all(step) && !step.is_in_release;
     if !timeline.steps.last_chunk::<2>().is_some_and(|steps| steps.iter().all(fails_with_all)) {
         return false;
     }
