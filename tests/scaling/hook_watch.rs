@@ -47,13 +47,18 @@ impl Hooks for Hook {
     }
 }
 
-/// Returns three droplets whose load never makes them scale.
+/// Returns three droplets with too few requests to show which of them work.
 fn site_with(answer: Answer, settings: &str) -> (Site, Arc<Hook>) {
+    busy_site_with(0.2, answer, settings)
+}
+
+/// Returns three droplets with this many requests a second, whose load never makes them scale.
+fn busy_site_with(rate: f64, answer: Answer, settings: &str) -> (Site, Arc<Hook>) {
     let settings =
         format!("scale_up.cpu = 99\nscale_down.cpu = 1\nclone.check = 'true'\n{settings}");
     let hook = Arc::new(Hook { answer: Mutex::new(answer), runs: Mutex::default() });
-    let differences = "history = '0s'\nworkload.base = 30.0";
-    (Site::new(differences, &settings).with_hooks(hook.clone()), hook)
+    let differences = format!("history = '0s'\nworkload.base = {rate:?}");
+    (Site::new(&differences, &settings).with_hooks(hook.clone()), hook)
 }
 
 fn id_of(world: &World, name: &str) -> Option<u64> {
@@ -147,6 +152,35 @@ async fn only_the_unchecked_clone_that_keeps_failing_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_clone_that_the_load_needs_only_leaves_if_requests_fail() {
+    for (error_share, count) in [(0.0, 3), (1.0, 2)] {
+        let (site, _) = busy_site_with(30.0, WEB002_IS_BROKEN, "");
+        let story = async {
+            sleep(MINUTE * 4).await;
+            tag(&site, "web002", UNCHECKED_TAG);
+            site.world
+                .with(|world| world.set_error_share(id_of(world, "web002").unwrap(), error_share));
+            sleep(MINUTE * 9).await;
+        };
+        site.serve(story).await;
+        assert_eq!(site.count(), count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_alert_of_a_service_that_only_advises_ends_with_the_mark() {
+    let (site, hook) = site_with(TYPO, "mode = 'advise'");
+    tag(&site, "web002", UNCHECKED_TAG);
+    let story = async {
+        sleep(MINUTE * 2).await;
+        site.world.with(|world| world.delete_tag(UNCHECKED_TAG).unwrap());
+        sleep(MINUTE * 8).await;
+    };
+    assert_eq!(events(&site.serve(story).await), ["droplet_failing", "recovered"]);
+    assert_eq!(*hook.runs.lock().unwrap(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failing_clone_that_has_to_stay_is_reported() {
     for (settings, is_protected) in [("min = 3", false), ("mode = 'up-only'", false), ("", true)] {
         let (site, _) = site_with(WEB002_IS_BROKEN, settings);
@@ -196,7 +230,7 @@ async fn a_recovery_keeps_a_droplet_out_that_fails_the_hook_alone() {
         assert!(!serves(&site, "web002") && site.count() == 3, "{tags:?}");
         let alarm = sent.iter().find(|it| it.starts_with("droplet_failing"));
         let alarm = alarm.unwrap_or_else(|| panic!("{sent:?}"));
-        assert!(alarm.contains("web002 did not work after an interrupted update"), "{alarm}");
+        assert!(alarm.contains("web002 has failed `clone.check` or its command"), "{alarm}");
         assert!(alarm.contains("dropscale attach "), "{alarm}");
     }
 }

@@ -16,7 +16,7 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, NoticeKind, RESOLVED, describe_droplets_now, remind_of_clones,
 };
-use crate::model::policy::{ErrorLevel, Harm};
+use crate::model::policy::{ErrorLevel, Harm, ScalingMode};
 
 /// A problem that is found this soon after the start of the service may be much older.
 const FIRST_REFRESH: Duration = Duration::from_secs(60);
@@ -74,7 +74,10 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
             member.is_draining() || fails_check
         }
         // After a reload, the hook is tried again.
-        (_, Subject::Hook) => cluster.spec.clone.check.is_some() && !has_hook_passed(cluster),
+        (_, Subject::Hook) => {
+            let tries_hook = cluster.auto && cluster.policy.mode != ScalingMode::Advise;
+            tries_hook && cluster.spec.clone.check.is_some() && !has_hook_passed(cluster)
+        }
         // Only the outcome of the next clone shows that additions work again.
         (_, Subject::Notice(NoticeKind::Failure(Work::Addition))) => {
             !observation.backoffs.is_empty() && observation.is_trying_clone()
@@ -134,7 +137,10 @@ fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String 
         _ if key.subject == Subject::Hook && has_hook_passed(cluster) => {
             "`clone.check` passes, and no clone is marked as unchecked"
         }
-        _ if key.subject == Subject::Hook => "`clone.check` is no longer set",
+        _ if key.subject == Subject::Hook && cluster.spec.clone.check.is_none() => {
+            "`clone.check` is no longer set"
+        }
+        _ if key.subject == Subject::Hook => "no clone is marked as unchecked",
         _ if key.subject == Subject::KeptOut => "no clone stays out after an interrupted update",
         _ if key == MISSING_METRICS => "the metrics can be read again",
         _ if alert.sent.facts.contains(&Fact::ErroredBalancer) => "the load balancer works again",

@@ -4,29 +4,32 @@
 
 use crate::model::cluster::{ClusterSpec, Member, Observation};
 use crate::model::policy::evidence::diagnosis::{BeyondMaximum, LoadDiagnosis};
-use crate::model::policy::{Policy, Reason};
+use crate::model::policy::{Policy, Reason, Rule};
 
 /// Autoscaling leaves protected clones alone, and those that a release needs.
 const NOT_REQUESTED: bool = false;
 
 /// Names the clones that have to leave, as far as the minimum can spare them.
 pub(super) fn reason_to_remove(
+    rules: &[Rule],
     diagnosis: &LoadDiagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> Option<Reason> {
-    let spare = observation.serving().count().saturating_sub(policy.min.max(1));
+    let serving = observation.serving().count();
+    let spare = serving.saturating_sub(policy.min.max(1));
     if spare == 0 {
         return None;
     }
 
+    let most = spare.min(diagnosis.most_removals_for_hook(rules, serving));
     let failing_ids = &observation.hook_results.failing_clones;
     let failing: Vec<&Member> = observation
         .removable(spec, NOT_REQUESTED)
         .filter(|clone| clone.serves() && clone.is_unchecked())
         .filter(|clone| failing_ids.contains(&clone.droplet.id))
-        .take(spare.min(policy.max_step.unwrap_or(usize::MAX)))
+        .take(most.min(policy.max_step.unwrap_or(usize::MAX)))
         .collect();
     if !failing.is_empty() {
         return Some(Reason::FailsHook {

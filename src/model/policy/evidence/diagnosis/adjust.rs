@@ -139,6 +139,15 @@ impl LoadDiagnosis {
         hold.filter(|hold| hold.droplets > needed.max(self.min_droplets))
     }
 
+    /// Returns how many clones may leave because they fail `clone.check`. The hook may be locked out of
+    /// sound clones, so those that the load needs stay while the responses show no errors.
+    pub fn most_removals_for_hook(&self, rules: &[Rule], current: usize) -> usize {
+        if !self.visitors.show_no_broken_droplet {
+            return current;
+        }
+        current.saturating_sub(needed_now(rules, current).unwrap_or(current))
+    }
+
     pub fn binding_limit(&self) -> Option<&Limit> {
         self.visitors.limit.as_ref().filter(|limit| !limit.is_of_processors())
     }
