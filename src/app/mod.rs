@@ -5,4 +5,4 @@ pub mod commands;
 pub(crate) mod program;
 pub mod service;
 
-pub use program::unfinished::unfinished;
+pub use program::unfinished::{ended_series, unfinished};

@@ -46,27 +46,47 @@ fn describe_series(before: &ClusterState, after: &ClusterState, state: &AppState
     let step = before.running_series().and_then(SeriesState::running_step);
     let mut lines = Vec::from_iter(step.map(|step| describe(step, before, state)));
 
-    let (Some(latest), Some(observation)) = (&after.series, after.observation()) else {
-        return lines;
-    };
+    let Some(latest) = &after.series else { return lines };
     let had_ended =
         before.series.as_ref().is_some_and(|it| it.number == latest.number && it.end.is_some());
-    if had_ended || state.demo {
-        return lines;
+    if !had_ended {
+        // The step was interrupted, which the line above has said.
+        lines.extend(describe_rest(after, None, state));
     }
+    lines
+}
+
+/// Describes what is left of the series for whose end the interface has waited before it quit.
+pub fn ended_series(state: &AppState) -> Vec<Advice> {
+    let describe = |cluster: &ClusterState| {
+        let problem = cluster.series.as_ref()?.end.as_ref()?.problem.clone();
+        describe_rest(cluster, problem, state)
+    };
+    state.clusters.iter().filter_map(describe).collect()
+}
+
+/// Says what has gone wrong in the last series, and how to go on.
+fn describe_rest(
+    cluster: &ClusterState,
+    problem: Option<Advice>,
+    state: &AppState,
+) -> Option<Advice> {
+    let latest = cluster.series.as_ref()?;
+    let observation = cluster.observation()?;
 
     // The series may not have had the time to report its last step.
     let mut series = latest.series.clone();
     series.sort_out_started(None);
-    let mut sentences: Vec<Advice> =
-        series.describe_doubts().iter().map(ToAdvice::to_advice).collect();
+    let mut sentences = Vec::from_iter(problem.map(Advice::capitalized));
+    sentences.extend(series.describe_doubts().iter().map(ToAdvice::to_advice));
     sentences.extend(series.advise_on_rest(observation));
-    if !sentences.is_empty() {
-        let rest = Advice::join(sentences, ". ");
-        let advice = advise!("The series in {} has stopped. {}", after.spec.name, rest);
-        lines.push(advice.with_flags(&cluster_flag(state, before)));
+    if sentences.is_empty() || state.demo {
+        return None;
     }
-    lines
+
+    let rest = Advice::join(sentences, ". ");
+    let advice = advise!("The series in {} has stopped. {}", cluster.spec.name, rest);
+    Some(advice.with_flags(&cluster_flag(state, cluster)))
 }
 
 fn find_again<'a>(operation: &OperationState, state: &'a AppState) -> Option<&'a OperationState> {

@@ -60,6 +60,8 @@ pub struct Closed {
     pub state: Arc<AppState>,
     /// The commands that have not reached the control loop.
     pub(crate) dropped: Vec<Command>,
+    /// Whether the interface has ended with a series, so that nobody has read its result.
+    pub(crate) has_awaited_series: bool,
 }
 
 pub struct TerminalSettings {
@@ -288,7 +290,7 @@ impl EventLoop {
                 dropped.push(error.into_inner());
             }
         }
-        Closed { exit, state, dropped }
+        Closed { exit, state, dropped, has_awaited_series: self.app.is_due_to_quit() }
     }
 
     fn ask_for_background(&self) -> io::Result<()> {

@@ -20,7 +20,7 @@ use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
 use crate::app::program::token_expiry::expiry_warning;
-use crate::app::program::unfinished::{not_carried_out, not_sent, unfinished};
+use crate::app::program::unfinished::{ended_series, not_carried_out, not_sent, unfinished};
 use crate::config::keymap::PageName;
 use crate::config::{
     self, Config, ConfigError, ConfigErrors, Environment, Flags, ReloadedSettings,
@@ -528,6 +528,9 @@ pub fn show(
     if closed.exit != tui::TuiExit::Hangup {
         let mut lines = not_carried_out(&closed.state, &before_stop);
         lines.extend(unfinished(&before_stop, &state.borrow()));
+        if closed.has_awaited_series {
+            lines.extend(ended_series(&before_stop));
+        }
         lines.extend(closed.dropped.iter().filter_map(|command| not_sent(command, &before_stop)));
         for line in lines {
             // If this cannot be printed, `status` still reports it.
