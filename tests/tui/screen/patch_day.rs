@@ -194,6 +194,19 @@ async fn a_droplet_can_be_taken_out_while_a_series_runs() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_line_that_has_failed_on_its_last_droplet_needs_a_tick_to_run_on_all() {
+    let mut desk = Desk::open("min = 2").await;
+    *desk.shell.failing.lock().unwrap() = Some("web001");
+    desk.keys("j :run --rolling update\n").await;
+    desk.keys("y").await;
+    desk.wait_for("No droplet is left, so none is marked").await;
+
+    desk.keys(":\n\n").await;
+    desk.screen.expect("Required: it also runs where it has run already");
+    assert!(!desk.screen.keys("y").iter().any(is_change));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     let mut desk = Desk::open("min = 2").await;
     *desk.shell.failing.lock().unwrap() = Some("web002");
@@ -413,6 +426,18 @@ async fn quitting_waits_for_the_step_of_a_series_unless_its_box_is_cleared() {
     }
     assert_eq!(desk.rebooted(), ["web001"]);
     assert_eq!(desk.count_behind_balancer(), 5);
+
+    let said = Advice::join(dropscale::app::ended_series(&desk.control_loop.state.borrow()), "\n");
+    assert!(said.plain().contains("dropscale reboot "), "{}", said.plain());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_word_by_stops_no_series() {
+    let desk = during_series().await;
+    let mut session = Session::new(cluster(false), "");
+    session.screen = desk.screen;
+    session.type_keys("by ", 150);
+    assert_eq!(session.changes(), []);
 }
 
 #[tokio::test(start_paused = true)]

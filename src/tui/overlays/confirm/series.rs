@@ -225,6 +225,8 @@ pub(super) fn explain_stop(context: &Context) -> Dialog {
     if !running.is_halting {
         dialog.button = Some("stop");
         dialog.is_about_series = true;
+        // Otherwise, the word "by" would stop a series.
+        dialog.needs_reading = true;
         dialog.effect =
             Task::Send(Command::StopSeries { cluster: context.settings.cluster }).into();
     }
@@ -302,6 +304,12 @@ pub(super) fn explain_command(
         explain_series(context, &SeriesRequest { work, droplets: request.droplets.clone() })
     };
 
+    let is_on_all = is_in_turn && request.droplets == DropletChoice::All;
+    if is_on_all && dialog.button.is_some() && has_just_lost_marks(request, context) {
+        let label = "it also runs where it has run already";
+        dialog.boxes.insert(0, Checkbox::required(BoxKind::RunOnAll, label));
+    }
+
     // A refusal only has the box if that has led to it.
     if dialog.button.is_some() || ticks.contains_key(&BoxKind::InTurn) {
         let consequence = if is_in_turn {
@@ -313,6 +321,16 @@ pub(super) fn explain_command(
         dialog.boxes.push(checkbox.with_consequence(consequence));
     }
     dialog
+}
+
+/// Returns true if the last series had this command, and failed on its last droplet. Nothing is marked
+/// then, so the line that usually goes on means all droplets.
+fn has_just_lost_marks(request: &RunRequest, context: &Context) -> bool {
+    let Some(last) = context.cluster.series.as_ref().map(|state| &state.series) else {
+        return false;
+    };
+    let is_same = last.work.command().is_some_and(|command| command.line == request.command.line);
+    is_same && last.waiting.is_empty() && !last.doubtful.is_empty()
 }
 
 fn explain_run(context: &Context, request: &RunRequest) -> Dialog {

@@ -72,10 +72,14 @@ fn describe_end(state: &SeriesState, end: &SeriesEnd, context: &Context) -> Stri
             lines.push(format!("Not done: {left}."));
             lines.push(format!("{condition}, mark only these, and {way_on}."));
         }
+    } else if !series.doubtful.is_empty() {
+        lines.push(
+            "No droplet is left, so none is marked. To repeat the command on one, use --on.".into(),
+        );
     } else if series.work.command().is_some()
         && let Some(observation) = context.cluster.observation()
     {
-        let has_run_on_base = false;
+        let has_run_on_base = series.done.iter().any(|it| Some(it.id) == observation.base);
         lines.push(sentence(observation.advise_on_changed_files(has_run_on_base)));
     }
     lines.join("\n")
