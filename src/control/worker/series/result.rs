@@ -115,7 +115,7 @@ impl RollingSeries {
         let line = self.command_for_rest(observation);
         Some(advise!(
             "{condition}, {}",
-            self.advise_line(line, &self.arguments_for_rest(observation))
+            self.advise_line(&line, &self.arguments_for_rest(observation))
         ))
     }
 
@@ -133,13 +133,13 @@ impl RollingSeries {
 
     pub(crate) fn describe_missed_clone(&self) -> Option<Advice> {
         let (TemporaryClone { name, .. }, line) = self.find_missed_clone()?;
-        let how = self.advise_line(line, slice::from_ref(name));
+        let how = self.advise_line(&line, slice::from_ref(name));
         Some(advise!("The command has not run on {name}. To catch up, {}", how))
     }
 
     /// A line is only advised if a person can copy it. Printing would change its control characters, and
     /// the input of a command is no part of it.
-    fn advise_line(&self, line: ShellCommand, droplets: &[String]) -> Advice {
+    fn advise_line(&self, line: &ShellCommand, droplets: &[String]) -> Advice {
         let is_incomplete =
             |it: &RemoteCommand| !it.input.is_empty() || it.line.contains(char::is_control);
         if self.work.command().is_some_and(is_incomplete) {

@@ -126,7 +126,7 @@ impl ClusterTask<'_> {
                     state.series = *series;
                     state.advanced_at = Some(now);
                     state.message = None;
-                })
+                });
             }
             Some(WorkflowEvent::Own(SeriesEvent::Ended(series, end))) => {
                 self.change_series(|state| state.series = *series);
