@@ -49,6 +49,10 @@ impl App {
         let named = self.read_headline();
         let selected = named.target(action, view, &context);
         match action {
+            // Scaling down would refuse a clone that is out, because that is protected.
+            KeyAction::Operate(KeyOperation::Down) if is_taken_out(&context, selected) => {
+                vec![confirm_replacement(selected)]
+            }
             KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
                 let clone = selected.filter(|id| is_clone(&context, *id));
@@ -249,6 +253,11 @@ fn select_for_replacement(id: DropletId, context: &Context) -> Vec<Effect> {
     let key = context.first_key(KeyContext::Page, KeyAction::Replace);
     let text = format!("{name} is selected. Press {key} again to {} it", context.replace_verb(id));
     vec![Effect::ShowDroplet(id), Effect::info(text)]
+}
+
+fn is_taken_out(context: &Context, selected: Option<DropletId>) -> bool {
+    let clone = selected.filter(|id| is_clone(context, *id));
+    clone.and_then(|id| context.current_droplet(id)).is_some_and(Droplet::is_protected_by_detach)
 }
 
 fn is_clone(context: &Context, id: DropletId) -> bool {

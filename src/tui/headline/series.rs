@@ -68,7 +68,7 @@ pub(super) fn describe(running: &SeriesState, viewpoint: Viewpoint<'_>) -> Row {
 pub(super) fn describe_pause(running: &SeriesState) -> String {
     let series = &running.series;
     let next: Vec<&str> = series.next_batch().map(|droplet| droplet.name.as_str()).collect();
-    if next.is_empty() {
+    if next.is_empty() || running.is_halting {
         return "Finishing the series".to_owned();
     }
     format!("Next: {}", series.work.verb().imperative(&short_list(&next, |name| *name)))

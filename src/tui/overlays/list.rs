@@ -197,9 +197,15 @@ impl List {
     fn matches(&self) -> Vec<u64> {
         let text = self.input.as_ref().map_or_default(|input| input.value().to_lowercase());
 
+        // `run` is a command that still lacks its line, and not the start of the demo's `runaway`.
+        let is_incomplete_command = matches!(self.typed, Typed::Invalid(_));
+
         let mut matches = Vec::new();
         for (index, entry) in (0..).zip(&self.entries) {
             if !entry.is_meant_by(&text) || entry.line.as_ref() == Some(&text) {
+                continue;
+            }
+            if is_incomplete_command && entry.risk == Risk::Immediate {
                 continue;
             }
             if !entry.contains_words(&text) {

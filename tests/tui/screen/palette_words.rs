@@ -73,3 +73,14 @@ fn the_limits_show_an_end_in_the_future_and_point_to_the_schedule() {
     screen.expect("12h, or 2025-11-26 06:00");
     screen.expect(":schedule");
 }
+
+#[test]
+fn the_start_of_a_command_selects_no_fault_of_the_demo() {
+    let mut state = Fixture::new(3).build();
+    state.demo = true;
+    let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+    screen.keys(":run");
+    screen.expect_absent("Runaway");
+    screen.keys("a");
+    screen.expect("Runaway");
+}
