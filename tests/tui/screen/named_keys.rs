@@ -364,13 +364,11 @@ fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
 }
 
 #[test]
-fn d_names_the_key_that_deletes_a_clone_that_is_out() {
+fn d_offers_to_delete_a_clone_that_is_out() {
     let mut screen = after(take_out);
     screen.keys("Cnd");
-    screen.expect("because it was taken out");
-    screen.expect("press C");
-    screen.keys("C");
     screen.expect("Delete web002 with its disk");
+    screen.expect("Delete (tick first)");
 
     // A person's own protection is never ours to end.
     let mut screen = after(|member| member.droplet.tags.push(PROTECT_TAG.to_owned()));

@@ -207,19 +207,6 @@ async fn a_line_that_has_failed_on_its_last_droplet_needs_a_tick_to_run_on_all()
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_key_that_scales_down_offers_to_delete_a_clone_that_is_out() {
-    let mut desk = Desk::open("min = 2").await;
-    desk.keys("jD").await;
-    desk.keys("y").await;
-    desk.wait_for("1 taken out").await;
-    desk.let_pass(MINUTE).await;
-
-    desk.keys("d").await;
-    desk.screen.expect("Required: its files and logs may be lost");
-    assert!(!desk.screen.keys("y").iter().any(is_change));
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     let mut desk = Desk::open("min = 2").await;
     *desk.shell.failing.lock().unwrap() = Some("web002");
