@@ -84,44 +84,42 @@ impl WaitingResize {
     }
 }
 
-impl Run {
-    /// Plans a resize. Refuses a removal that is only partly possible, because the person has not
-    /// seen that result.
-    pub(super) fn plan_resize(
-        &self,
-        resize: &Resize,
-        observation: &Observation,
-    ) -> Result<Plan, OperationError> {
-        let change = resize.remaining_change(observation).map_err(OperationError::Outdated)?;
-        let policy = self.policy.in_force(observation);
-        let options = PlanOptions { force: true, ..self.plan_options() };
-        let plan = change.plan(observation, &self.spec, &policy, options)?;
+/// Plans a resize. Refuses a removal that is only partly possible, because the person has not
+/// seen that result.
+pub(super) fn plan_resize(
+    run: &Run,
+    resize: &Resize,
+    observation: &Observation,
+) -> Result<Plan, OperationError> {
+    let change = resize.remaining_change(observation).map_err(OperationError::Outdated)?;
+    let policy = run.policy.in_force(observation);
+    let options = PlanOptions { force: true, ..run.plan_options() };
+    let plan = change.plan(observation, &run.spec, &policy, options)?;
 
-        if !resize.is_addition()
-            && let Some(limit) = plan.limit
-        {
-            return Err(limit.into());
-        }
-        Ok(plan)
+    if !resize.is_addition()
+        && let Some(limit) = plan.limit
+    {
+        return Err(limit.into());
+    }
+    Ok(plan)
+}
+
+/// Returns the final plan of a scaling. Call it directly before the work on the droplets
+/// starts, since a resize can no longer be withdrawn afterwards.
+pub(super) fn commit_to(
+    run: &Run,
+    plan: Plan,
+    observation: &Observation,
+) -> Result<Plan, OperationError> {
+    if let Some(count) = run.operation.required_count() {
+        let resize = Resize { count, change: run.operation.change.clone(), keep: None };
+        return plan_resize(run, &resize, observation);
     }
 
-    /// Returns the final plan of a scaling. Call it directly before the work on the droplets
-    /// starts, since a resize can no longer be withdrawn afterwards.
-    pub(super) fn commit_to(
-        &self,
-        plan: Plan,
-        observation: &Observation,
-    ) -> Result<Plan, OperationError> {
-        if let Some(count) = self.operation.required_count() {
-            let resize = Resize { count, change: self.operation.change.clone(), keep: None };
-            return self.plan_resize(&resize, observation);
-        }
-
-        let Origin::Resize(resize) = &self.operation.origin else { return Ok(plan) };
-        let plan = self.plan_resize(resize, observation)?;
-        if !self.steering.resize.take(resize) {
-            return Err(OperationError::Outdated(Outdated::Withdrawn));
-        }
-        Ok(plan)
+    let Origin::Resize(resize) = &run.operation.origin else { return Ok(plan) };
+    let plan = plan_resize(run, resize, observation)?;
+    if !run.steering.resize.take(resize) {
+        return Err(OperationError::Outdated(Outdated::Withdrawn));
     }
+    Ok(plan)
 }

@@ -276,34 +276,27 @@ fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
     stored.abs_diff(time) <= tolerance
 }
 
-impl Run {
-    /// Returns `clone.prepare`, if this machine has the setting.
-    pub fn preparation(&self) -> Option<Preparation> {
-        self.reloaded.clone_spec(&self.spec).prepare
+/// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
+/// similar time is not replaced.
+pub async fn store_preparation_time(run: &Run) {
+    let Some(longest) = lock(&run.preparation_times).iter().max().copied() else { return };
+    let Some(base_id) = run.base() else { return };
+    let Ok(base) = run.cloud.droplet(base_id).await else { return };
+
+    // Tags hold whole seconds, so this rounds up.
+    let time = longest + Duration::from_secs(1);
+    let old_tags: Vec<&String> = run.spec.preparation_tags(&base.tags).collect();
+    if old_tags.iter().all(|tag| has_similar_time(tag, time)) {
+        return;
     }
 
-    /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
-    /// similar time is not replaced.
-    pub async fn store_preparation_time(&self) {
-        let Some(longest) = lock(&self.preparation_times).iter().max().copied() else { return };
-        let Some(base_id) = self.base() else { return };
-        let Ok(base) = self.cloud.droplet(base_id).await else { return };
-
-        // Tags hold whole seconds, so this rounds up.
-        let time = longest + Duration::from_secs(1);
-        let old_tags: Vec<&String> = self.spec.preparation_tags(&base.tags).collect();
-        if old_tags.iter().all(|tag| has_similar_time(tag, time)) {
-            return;
-        }
-
-        let new_tag = preparation_tag(&self.spec.clone_prefix, time);
-        if !self.attempt(self.cloud.add_tag(&new_tag, base.id)).await {
-            return;
-        }
-        for tag in old_tags {
-            if *tag != new_tag {
-                self.attempt(self.cloud.delete_tag(tag)).await;
-            }
+    let new_tag = preparation_tag(&run.spec.clone_prefix, time);
+    if !run.attempt(run.cloud.add_tag(&new_tag, base.id)).await {
+        return;
+    }
+    for tag in old_tags {
+        if *tag != new_tag {
+            run.attempt(run.cloud.delete_tag(tag)).await;
         }
     }
 }

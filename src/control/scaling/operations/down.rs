@@ -23,7 +23,7 @@ use crate::control::scaling::plan::{
 };
 use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection};
+use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection, resize};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
@@ -313,87 +313,84 @@ impl Departure<'_> {
     }
 }
 
-impl Run {
-    pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
-        let (observation, planned) = self.lock_cluster().await?;
-        self.check_reservation(&observation)?;
-        self.write_cooldown_tag().await?;
-        // If this fails, only `history` is incomplete.
-        let record = self.scaling_tag(&observation, &planned);
-        self.attempt(self.cloud.create_tag(&record)).await;
+pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
+    let (observation, planned) = run.lock_cluster().await?;
+    check_reservation(run, &observation)?;
+    run.write_cooldown_tag().await?;
+    // If this fails, only `history` is incomplete.
+    let record = run.scaling_tag(&observation, &planned);
+    run.attempt(run.cloud.create_tag(&record)).await;
 
-        let planned = self.commit_to(planned, &observation)?;
-        let clones = planned.existing();
-        if self.options.is_confirmed && self.spec.has_load_balancer() {
-            for clone in clones {
-                self.steering.reversible.allow(clone.droplet);
-            }
+    let planned = resize::commit_to(run, planned, &observation)?;
+    let clones = planned.existing();
+    if run.options.is_confirmed && run.spec.has_load_balancer() {
+        for clone in clones {
+            run.steering.reversible.allow(clone.droplet);
         }
-        Box::pin(self.record_removal(clones)).await;
-        let work =
-            self.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
-        let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
-        let removals = work.into_iter().zip(departures).collect();
+    }
+    Box::pin(run.record_removal(clones)).await;
+    let work = run.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
+    let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
+    let removals = work.into_iter().zip(departures).collect();
 
-        let mut results = if self.options.is_confirmed {
-            self.remove_all(removals, RemovalOptions::CONFIRMED, Duration::MAX).await
-        } else {
-            // After the cooldown autoscaling decides again, since the load may have risen.
-            self.remove_all(removals, RemovalOptions::AUTOMATIC, self.policy.scaling_interval).await
-        };
-        if let Some(limit) = planned.limit {
-            results.push(Err(limit.into()));
+    let mut results = if run.options.is_confirmed {
+        remove_all(run, removals, RemovalOptions::CONFIRMED, Duration::MAX).await
+    } else {
+        // After the cooldown autoscaling decides again, since the load may have risen.
+        remove_all(run, removals, RemovalOptions::AUTOMATIC, run.policy.scaling_interval).await
+    };
+    if let Some(limit) = planned.limit {
+        results.push(Err(limit.into()));
+    }
+    Ok(results)
+}
+
+/// Refuses to scale down for a decision that was made before a series started.
+fn check_reservation(run: &Run, observation: &Observation) -> Result<(), OperationError> {
+    if let Some(decision) = run.operation.decision()
+        && decision.reason.can_be_low_load()
+        && let Some(reservation) = observation.reservation(&run.spec)
+    {
+        let why = Outdated::Reserved(reservation.describe(observation.at));
+        return Err(OperationError::Outdated(why));
+    }
+    Ok(())
+}
+
+/// Removes clones. They leave the load balancer one after another, until one fails for a reason
+/// that applies to the others as well. Their connections end at the same time. No removal
+/// starts after `valid_for`.
+pub async fn remove_all(
+    run: &Run,
+    removals: Vec<(DropletWork<'_>, Departure<'_>)>,
+    options: RemovalOptions,
+    valid_for: Duration,
+) -> Vec<DropletResult> {
+    let started_at = Instant::now();
+    let turns = &AsyncMutex::new(());
+    let is_stopped = &AtomicBool::new(false);
+
+    let tasks = removals.into_iter().map(|(work, departure)| async move {
+        let turn = turns.lock().await;
+        let clone = departure.into_tagged(&work);
+        if is_stopped.load(Ordering::Relaxed) || started_at.elapsed() >= valid_for {
+            return Ok(Done::new(&clone.name, UNCHANGED));
         }
-        Ok(results)
-    }
 
-    /// Refuses to scale down for a decision that was made before a series started.
-    fn check_reservation(&self, observation: &Observation) -> Result<(), OperationError> {
-        if let Some(decision) = self.operation.decision()
-            && decision.reason.can_be_low_load()
-            && let Some(reservation) = observation.reservation(&self.spec)
-        {
-            let why = Outdated::Reserved(reservation.describe(observation.at));
-            return Err(OperationError::Outdated(why));
+        let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
+        run.steering.reversible.end(clone.id);
+        match &result {
+            Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
+                // Only the first reason counts.
+                let _ = run.needs_clones.set(refusal.clone());
+                is_stopped.store(true, Ordering::Relaxed);
+            }
+            Err(stop) if stop.has_class(FailureClass::Api) => {
+                is_stopped.store(true, Ordering::Relaxed);
+            }
+            _ => {}
         }
-        Ok(())
-    }
-
-    /// Removes clones. They leave the load balancer one after another, until one fails for a reason
-    /// that applies to the others as well. Their connections end at the same time. No removal
-    /// starts after `valid_for`.
-    pub async fn remove_all(
-        &self,
-        removals: Vec<(DropletWork<'_>, Departure<'_>)>,
-        options: RemovalOptions,
-        valid_for: Duration,
-    ) -> Vec<DropletResult> {
-        let started_at = Instant::now();
-        let turns = &AsyncMutex::new(());
-        let is_stopped = &AtomicBool::new(false);
-
-        let tasks = removals.into_iter().map(|(work, departure)| async move {
-            let turn = turns.lock().await;
-            let clone = departure.into_tagged(&work);
-            if is_stopped.load(Ordering::Relaxed) || started_at.elapsed() >= valid_for {
-                return Ok(Done::new(&clone.name, UNCHANGED));
-            }
-
-            let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
-            self.steering.reversible.end(clone.id);
-            match &result {
-                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
-                    // Only the first reason counts.
-                    let _ = self.needs_clones.set(refusal.clone());
-                    is_stopped.store(true, Ordering::Relaxed);
-                }
-                Err(stop) if stop.has_class(FailureClass::Api) => {
-                    is_stopped.store(true, Ordering::Relaxed);
-                }
-                _ => {}
-            }
-            result
-        });
-        future::join_all(tasks).await
-    }
+        result
+    });
+    future::join_all(tasks).await
 }

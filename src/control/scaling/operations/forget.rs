@@ -30,23 +30,21 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     Ok(Plan { requests, ..context.plan_one(Change::ForgetLimit, base, text, Vec::new()) })
 }
 
-impl Run {
-    /// Records the time of the reset on the base droplet, and deletes the tags of learned limits.
-    pub async fn forget_limit(&self) -> Result<Vec<DropletResult>, OperationError> {
-        let work = self.start();
-        work.enter(Phase::Cleanup);
-        let observation = work.read_cluster().await?;
-        self.plan(&observation, self.plan_options())?;
+/// Records the time of the reset on the base droplet, and deletes the tags of learned limits.
+pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
+    let work = run.start();
+    work.enter(Phase::Cleanup);
+    let observation = work.read_cluster().await?;
+    run.plan(&observation, run.plan_options())?;
 
-        let prefix = &self.spec.clone_prefix;
-        let base = observation.require_base(&self.spec).map_err(Refusal::from)?;
-        work.tag(&LimitReset { at: observation.at }.tag(prefix), base.droplet.id).await?;
-        for limit in observation.learned_limits(&self.spec) {
-            let tag = limit.tag(prefix);
-            work.change(|| self.cloud.delete_tag(&tag)).await?;
-        }
-        self.note_setting(Task::ForgetLimit, None);
-
-        Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
+    let prefix = &run.spec.clone_prefix;
+    let base = observation.require_base(&run.spec).map_err(Refusal::from)?;
+    work.tag(&LimitReset { at: observation.at }.tag(prefix), base.droplet.id).await?;
+    for limit in observation.learned_limits(&run.spec) {
+        let tag = limit.tag(prefix);
+        work.change(|| run.cloud.delete_tag(&tag)).await?;
     }
+    run.note_setting(Task::ForgetLimit, None);
+
+    Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
 }

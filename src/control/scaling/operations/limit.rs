@@ -99,51 +99,49 @@ fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
     warnings
 }
 
-impl Run {
-    /// Writes the limits to the base droplet, and deletes the earlier ones.
-    pub async fn limit(
-        &self,
-        limits: Option<TemporaryLimits>,
-    ) -> Result<Vec<DropletResult>, OperationError> {
-        let work = self.start();
-        work.enter(Phase::Cleanup);
-        let observation = work.read_cluster().await?;
-        self.plan(&observation, self.plan_options())?;
+/// Writes the limits to the base droplet, and deletes the earlier ones.
+pub async fn execute(
+    run: &Run,
+    limits: Option<TemporaryLimits>,
+) -> Result<Vec<DropletResult>, OperationError> {
+    let work = run.start();
+    work.enter(Phase::Cleanup);
+    let observation = work.read_cluster().await?;
+    run.plan(&observation, run.plan_options())?;
 
-        let prefix = &self.spec.clone_prefix;
-        let mut old_tags = limit_tags(&observation, prefix);
-        if let Some(limits) = limits {
-            let base = observation.require_base(&self.spec).map_err(Refusal::from)?;
-            let new_tag = limits.tag(prefix);
-            work.tag(&new_tag, base.droplet.id).await?;
-            old_tags.retain(|tag| *tag != new_tag);
-        }
-        for tag in &old_tags {
-            work.change(|| self.cloud.delete_tag(tag)).await?;
-        }
-
-        if let Some(TemporaryLimits { until, min, max, .. }) = limits {
-            self.note_setting(Task::SetLimits, Some(SettingTerms { until, min, max }));
-        } else if !old_tags.is_empty() {
-            self.note_setting(Task::EndLimits, None);
-        }
-
-        Ok(vec![work.end(Ok(self.describe_limits(limits, &observation)))])
+    let prefix = &run.spec.clone_prefix;
+    let mut old_tags = limit_tags(&observation, prefix);
+    if let Some(limits) = limits {
+        let base = observation.require_base(&run.spec).map_err(Refusal::from)?;
+        let new_tag = limits.tag(prefix);
+        work.tag(&new_tag, base.droplet.id).await?;
+        old_tags.retain(|tag| *tag != new_tag);
+    }
+    for tag in &old_tags {
+        work.change(|| run.cloud.delete_tag(tag)).await?;
     }
 
-    fn describe_limits(&self, limits: Option<TemporaryLimits>, observation: &Observation) -> Done {
-        let Some(TemporaryLimits { min, max, until, .. }) = limits else {
-            let Limits { min, max } = self.policy.limits(observation.at);
-            return Done::new("the temporary limits", ENDED)
-                .and(Some(format!("here: min {min}, max {max}")));
-        };
-        Done::new(
-            &format!(
-                "the limits ({} until {})",
-                Limits { min, max },
-                self.policy.schedule.format(until)
-            ),
-            SET,
-        )
+    if let Some(TemporaryLimits { until, min, max, .. }) = limits {
+        run.note_setting(Task::SetLimits, Some(SettingTerms { until, min, max }));
+    } else if !old_tags.is_empty() {
+        run.note_setting(Task::EndLimits, None);
     }
+
+    Ok(vec![work.end(Ok(describe_limits(run, limits, &observation)))])
+}
+
+fn describe_limits(run: &Run, limits: Option<TemporaryLimits>, observation: &Observation) -> Done {
+    let Some(TemporaryLimits { min, max, until, .. }) = limits else {
+        let Limits { min, max } = run.policy.limits(observation.at);
+        return Done::new("the temporary limits", ENDED)
+            .and(Some(format!("here: min {min}, max {max}")));
+    };
+    Done::new(
+        &format!(
+            "the limits ({} until {})",
+            Limits { min, max },
+            run.policy.schedule.format(until)
+        ),
+        SET,
+    )
 }

@@ -327,26 +327,27 @@ impl Operation {
     }
 }
 
-impl Run {
-    pub(super) async fn work(&self) -> Result<Vec<DropletResult>, OperationError> {
-        match self.operation.change {
-            Change::Up(_) => self.up().await,
-            Change::Down(_) => self.down().await,
-            Change::Recover | Change::RemoveIdle => self.recover().await,
-            Change::Detach(_) => self.detach().await,
-            Change::Attach(_) | Change::AttachAll => self.attach().await,
-            Change::PowerOn(_) => self.power_on().await,
-            // Boxing erases the future's type, which keeps callers within the recursion limit.
-            Change::Reboot(_, method) => self.reboot(method, HealthResults::FromNow).boxed().await,
-            Change::RebootInSeries(_, method) => {
-                self.reboot(method, HealthResults::Proof).boxed().await
-            }
-            Change::Deploy(ref deployment) => self.deploy(deployment).await,
-            Change::ReleaseStep => self.make_release_step().await,
-            Change::Roll(ref task) => self.roll(task).await,
-            Change::Limit(limits) => self.limit(limits).await,
-            Change::ForgetLimit => self.forget_limit().await,
-            Change::Pause(pause) => self.pause(pause).await,
+/// Carries out the operation, and returns a result for each droplet.
+pub(super) async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
+    match run.operation.change {
+        Change::Up(_) => up::execute(run).await,
+        Change::Down(_) => down::execute(run).await,
+        Change::Recover | Change::RemoveIdle => recover::execute(run).await,
+        Change::Detach(_) => detach::execute(run).await,
+        Change::Attach(_) | Change::AttachAll => attach::execute(run).await,
+        Change::PowerOn(_) => power_on::execute(run).await,
+        // Boxing erases the future's type, which keeps callers within the recursion limit.
+        Change::Reboot(_, method) => {
+            reboot::execute(run, method, HealthResults::FromNow).boxed().await
         }
+        Change::RebootInSeries(_, method) => {
+            reboot::execute(run, method, HealthResults::Proof).boxed().await
+        }
+        Change::Deploy(ref deployment) => deploy::execute(run, deployment).await,
+        Change::ReleaseStep => replace::execute(run).await,
+        Change::Roll(ref task) => roll::execute(run, task).await,
+        Change::Limit(limits) => limit::execute(run, limits).await,
+        Change::ForgetLimit => forget::execute(run).await,
+        Change::Pause(pause) => pause::execute(run, pause).await,
     }
 }

@@ -70,38 +70,39 @@ fn describe(pause: Option<Pause>, context: &PlanContext<'_>) -> String {
     }
 }
 
-impl Run {
-    /// Writes the pause to the base droplet, and deletes the earlier ones.
-    pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, OperationError> {
-        let work = self.start();
-        work.enter(Phase::Cleanup);
-        let observation = work.read_cluster().await?;
+/// Writes the pause to the base droplet, and deletes the earlier ones.
+pub async fn execute(
+    run: &Run,
+    pause: Option<Pause>,
+) -> Result<Vec<DropletResult>, OperationError> {
+    let work = run.start();
+    work.enter(Phase::Cleanup);
+    let observation = work.read_cluster().await?;
 
-        let prefix = &self.spec.clone_prefix;
-        if let Some(pause) = pause {
-            let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
-            work.tag(&pause.tag(prefix), base).await?;
-        }
-        let old_tags = replaced_pause_tags(pause, &observation, prefix);
-        for tag in &old_tags {
-            work.change(|| self.cloud.delete_tag(tag)).await?;
-        }
-
-        if let Some(Pause { until }) = pause {
-            self.note_setting(Task::Pause, Some(SettingTerms { until, min: 0, max: 0 }));
-        } else if !old_tags.is_empty() {
-            self.note_setting(Task::Resume, None);
-        }
-
-        let text = match pause {
-            Some(pause) => {
-                format!(
-                    "Autoscaling is paused until {} on every machine",
-                    self.policy.schedule.format(pause.until)
-                )
-            }
-            None => "Autoscaling is no longer paused".to_owned(),
-        };
-        Ok(vec![work.end(Ok(Done::sentence(text)))])
+    let prefix = &run.spec.clone_prefix;
+    if let Some(pause) = pause {
+        let base = observation.require_base(&run.spec).map_err(Refusal::from)?.droplet.id;
+        work.tag(&pause.tag(prefix), base).await?;
     }
+    let old_tags = replaced_pause_tags(pause, &observation, prefix);
+    for tag in &old_tags {
+        work.change(|| run.cloud.delete_tag(tag)).await?;
+    }
+
+    if let Some(Pause { until }) = pause {
+        run.note_setting(Task::Pause, Some(SettingTerms { until, min: 0, max: 0 }));
+    } else if !old_tags.is_empty() {
+        run.note_setting(Task::Resume, None);
+    }
+
+    let text = match pause {
+        Some(pause) => {
+            format!(
+                "Autoscaling is paused until {} on every machine",
+                run.policy.schedule.format(pause.until)
+            )
+        }
+        None => "Autoscaling is no longer paused".to_owned(),
+    };
+    Ok(vec![work.end(Ok(Done::sentence(text)))])
 }

@@ -35,17 +35,15 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     Ok(plan)
 }
 
-impl Run {
-    pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
-        self.work_on_one(async |work, observation, member| {
-            power::request_power_on(work, member.droplet.id).await?;
-            work.set_unchecked(Done::new(&member.droplet.name, POWERED_ON));
+pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
+    run.work_on_one(async |work, observation, member| {
+        power::request_power_on(work, member.droplet.id).await?;
+        work.set_unchecked(Done::new(&member.droplet.name, POWERED_ON));
 
-            let active = power::wait_until_on(work, &member.droplet, Meanwhile::Unlock).await?;
-            let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
-            let errors = watch_responses(work, active.id, observation, Occasion::Cure).await?;
-            Ok(Done::new(&member.droplet.name, ON).and(remark).and(errors))
-        })
-        .await
-    }
+        let active = power::wait_until_on(work, &member.droplet, Meanwhile::Unlock).await?;
+        let remark = Form::of(&run.spec).resume(work, &active, observation).await?;
+        let errors = watch_responses(work, active.id, observation, Occasion::Cure).await?;
+        Ok(Done::new(&member.droplet.name, ON).and(remark).and(errors))
+    })
+    .await
 }

@@ -13,8 +13,9 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::Semaphore;
 
-use super::replace::{planned_droplets, remove_replaced, successors};
-use super::up::free_creations;
+use super::recover::tagged_clone;
+use super::replace::{conclude_additions, planned_droplets, remove_replaced, successors};
+use super::up::{add_all, free_creations};
 use crate::control::scaling::Phase;
 use crate::control::scaling::droplet::leave::REMOVED;
 use crate::control::scaling::droplet::{TaggedClone, creation, join};
@@ -43,25 +44,23 @@ struct Swap<'a> {
     places: Semaphore,
 }
 
-impl Run {
-    pub(super) async fn add_and_remove(
-        &self,
-        replaced: &[DropletId],
-        leaving: &[DropletId],
-        rollout: &Rollout<'_>,
-    ) -> Result<Vec<DropletResult>, OperationError> {
-        let leaving = planned_droplets(leaving, rollout.observation);
-        let new = successors(replaced, rollout, |index| self.operation_tag(index))?;
-        let new = new.into_iter().map(|addition| (None, addition.droplet.name));
-        let old = leaving.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
-        self.work_on(new.chain(old));
+pub(super) async fn add_and_remove(
+    run: &Run,
+    replaced: &[DropletId],
+    leaving: &[DropletId],
+    rollout: &Rollout<'_>,
+) -> Result<Vec<DropletResult>, OperationError> {
+    let leaving = planned_droplets(leaving, rollout.observation);
+    let new = successors(replaced, rollout, |index| run.operation_tag(index))?;
+    let new = new.into_iter().map(|addition| (None, addition.droplet.name));
+    let old = leaving.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
+    run.work_on(new.chain(old));
 
-        let places = Semaphore::new(free_creations(rollout.observation));
-        let swap = Swap { run: self, rollout, replaced, leaving, places };
-        let mut added = swap.run().await;
-        let removed = added.split_off(&replaced.len()).into_values().collect();
-        Ok(self.conclude_additions(added.into_values().collect(), removed, rollout).await)
-    }
+    let places = Semaphore::new(free_creations(rollout.observation));
+    let swap = Swap { run, rollout, replaced, leaving, places };
+    let mut added = swap.run().await;
+    let removed = added.split_off(&replaced.len()).into_values().collect();
+    Ok(conclude_additions(run, added.into_values().collect(), removed, rollout).await)
 }
 
 impl<'a> Swap<'a> {
@@ -158,7 +157,7 @@ impl<'a> Swap<'a> {
         let work = positions.clone().map(|index| self.work(index)).collect();
         let sizes = self.rollout.fallback_sizes();
         positions
-            .zip(self.run.add_all(work, additions, sizes, observation, &self.places).await)
+            .zip(add_all(self.run, work, additions, sizes, observation, &self.places).await)
             .collect()
     }
 
@@ -218,7 +217,8 @@ impl<'a> Swap<'a> {
         let work = self.work(index);
         let observation = self.rollout.observation;
         let addition = observation.member(clone.droplet).filter(|member| member.is_being_added());
-        let result = match addition.and_then(|it| self.run.tagged(&it.droplet, observation)) {
+        let result = match addition.and_then(|it| tagged_clone(self.run, &it.droplet, observation))
+        {
             Some(addition) => work.end(undo(&work, addition).await),
             None => remove_replaced(work, clone, observation).await,
         };
