@@ -86,6 +86,19 @@ fn the_library_exports_by_name() {
     }
 }
 
+/// A step of an operation is a function that takes `&Run`, so that its call names its module.
+#[test]
+fn all_methods_of_run_are_in_one_file() {
+    let scaling = root().join("src/control/scaling");
+    let mut files = Vec::new();
+    for (path, text) in sources(&scaling) {
+        if text.lines().any(|line| line.contains("impl Run ") || line.contains("::Run {")) {
+            files.push(path);
+        }
+    }
+    assert_eq!(files, [scaling.join("run/mod.rs")]);
+}
+
 #[test]
 fn the_simulator_does_not_know_the_client_that_it_tests() {
     for (path, text) in sources(&root().join("src/simulator")) {

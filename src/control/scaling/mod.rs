@@ -64,7 +64,7 @@ pub(crate) use result::{OperationEnd, OperationError, Outdated, how_to_check};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
-pub(crate) use run::lease::{Lease, USABLE_FOR as LOCK_USABLE_FOR};
+pub(crate) use run::lock::{Lease, USABLE_FOR as LOCK_USABLE_FOR};
 pub(crate) use scaler::host_name;
 pub use scaler::{Nonces, Scaler};
 pub use steering::Steering;

@@ -101,7 +101,7 @@ impl Deletion<'_> {
         due.retain(|snapshot| !self.tried.contains(&snapshot.image.id));
 
         for snapshot in due {
-            self.work.check_lock().await.map_err(|error| error.text().plain())?;
+            self.work.run.lock.check().await.map_err(|error| error.text().plain())?;
             if read_at.elapsed() > LISTS_VALID_FOR {
                 return Ok(Round::ListsOutdated);
             }

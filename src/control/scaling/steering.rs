@@ -2,7 +2,7 @@
 
 use tokio_util::sync::CancellationToken;
 
-use super::run::preemption::UrgentChange;
+use super::run::lock::UrgentChange;
 use super::{ReversibleRemovals, WaitingResize};
 use crate::model::cluster::SeriesPosition;
 

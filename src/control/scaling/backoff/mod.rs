@@ -7,7 +7,7 @@ use tags::BaseTags;
 
 use super::droplet::leave::FINISHING;
 use super::result::{Done, DropletResult, OperationError, how_to_finish};
-use super::run::{BackoffScope, FailedWork, Run, StepResult, lock};
+use super::run::{BackoffScope, FailedWork, Run, StepResult};
 use super::{Change, Phase};
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, Work};
 use crate::model::policy::Refusal;
@@ -23,7 +23,7 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
     if is_recovery
         && stuck.is_some()
         && results.iter().all(Result::is_ok)
-        && let Some(error) = lock(&run.ignored_error).clone()
+        && let Some(error) = run.failures.ignored_error()
     {
         results.push(Err(error.and(how_to_finish())));
     }
@@ -40,15 +40,15 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
 async fn find_base(run: &Run) -> Option<DropletId> {
     let is_automatic_removal =
         matches!(run.operation.change, Change::Down(_)) && !run.options.is_confirmed;
-    if run.base().is_none() && is_automatic_removal {
-        return run.reader.lock().await.observer.base();
+    if run.lock.base().is_none() && is_automatic_removal {
+        return run.reader.known_base().await;
     }
-    run.base()
+    run.lock.base()
 }
 
 /// Returns what has failed on each droplet, or at the start.
 fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
-    let failures = lock(&run.failures).clone();
+    let failures = run.failures.all();
     if !failures.is_empty() {
         return failures;
     }
@@ -67,13 +67,13 @@ async fn find_stuck(
     failures: &[FailedWork],
 ) -> Option<FailedAttempt> {
     let is_recovery = run.operation.kind().is_recovery();
-    let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
+    let worked_on = run.progress.droplets();
     if worked_on.is_empty() {
         let failure = failures.first()?;
         return is_recovery.then(|| failure.attempt.clone());
     }
 
-    let ignored_error = lock(&run.ignored_error).clone();
+    let ignored_error = run.failures.ignored_error();
     if results.iter().all(Result::is_ok) && ignored_error.is_none() {
         return None;
     }
@@ -98,7 +98,7 @@ async fn find_stuck(
 
 /// Returns the droplets that are still unfinished, or all of them if the cluster cannot be read.
 async fn still_unfinished(run: &Run, mut droplets: Vec<DropletId>) -> Vec<DropletId> {
-    if let Ok(observation) = run.reader.lock().await.observer.read().await {
+    if let Ok(observation) = run.reader.read_once().await {
         droplets.retain(|id| observation.unfinished().any(|member| member.droplet.id == *id));
     }
     droplets
@@ -186,8 +186,8 @@ impl Ending {
 
 /// Returns true if the operation has worked on the droplets that were set aside.
 async fn has_tried_stuck_droplets(run: &Run) -> bool {
-    let Some(observation) = run.last_observation().await else { return false };
-    let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
+    let Some(observation) = run.reader.last().await else { return false };
+    let worked_on = run.progress.droplets();
     let has_recovered = run.operation.kind().is_recovery() && !worked_on.is_empty();
     has_recovered
         && observation.last_failure(Work::Recovery).is_some()
@@ -196,8 +196,8 @@ async fn has_tried_stuck_droplets(run: &Run) -> bool {
 
 /// Returns `None` unless the operation has worked for a release.
 fn effect_on_release(run: &Run, results: &[DropletResult]) -> Option<Effect<FailureClass>> {
-    match run.release_result.get() {
-        Some(StepResult::LostDroplet(class)) => return Some(Effect::Grows(*class)),
+    match run.failures.release_result() {
+        Some(StepResult::LostDroplet(class)) => return Some(Effect::Grows(class)),
         Some(StepResult::MadeProgress) => return Some(Effect::Ends),
         None if run.options.backoff == BackoffScope::Scaling => return None,
         None => {}

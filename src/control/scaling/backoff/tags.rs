@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use super::{Effect, Ending};
-use crate::control::scaling::run::{Run, lock};
+use crate::control::scaling::run::Run;
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{Backoff, DropletId, FailedAttempt, FailureClass, FailureRecord, Work};
 
@@ -85,7 +85,7 @@ impl<'a> BaseTags<'a> {
 
     /// Sets droplets aside, together with those that were set aside before and not tried now.
     async fn set_aside(&self, mut attempt: FailedAttempt) {
-        let observation = self.run.last_observation().await;
+        let observation = self.run.reader.last().await;
         let stuck_before: Vec<DropletId> = observation
             .iter()
             .flat_map(|observation| observation.still_stuck())
@@ -102,7 +102,7 @@ impl<'a> BaseTags<'a> {
         }
 
         if !attempt.droplets.is_empty() {
-            let worked_on: Vec<DropletId> = lock(&self.run.state).droplets().collect();
+            let worked_on = self.run.progress.droplets();
             attempt.droplets.extend(stuck_before.iter().filter(|id| !worked_on.contains(id)));
         }
         self.write_record(&self.record(Work::Recovery, attempt, previous.as_ref())).await;
@@ -199,7 +199,7 @@ impl<'a> BaseTags<'a> {
 async fn last_known_tags(run: &Run, base: DropletId) -> Vec<String> {
     let droplet = match run.cloud.droplets(&run.spec.tag).await {
         Ok(droplets) => droplets.into_iter().find(|droplet| droplet.id == base),
-        Err(_) => run.last_observation().await.and_then(|seen| seen.droplet(base).cloned()),
+        Err(_) => run.reader.last().await.and_then(|seen| seen.droplet(base).cloned()),
     };
     droplet.map_or_default(|droplet| droplet.tags)
 }

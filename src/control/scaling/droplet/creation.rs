@@ -21,7 +21,7 @@ pub async fn create(
 ) -> Result<DropletId, OperationError> {
     let mut other_sizes = other_sizes.iter();
     loop {
-        work.check_lock().await?;
+        work.run.lock.check().await?;
         // If the operation is interrupted from here on, others may not see the droplet yet.
         work.set_leftover(Some(Leftover::Requested));
         let error = match work.run.cloud.create_droplet(request).await {

@@ -34,7 +34,7 @@ pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     }
 
     work.note("reading its final logs");
-    let observation = run.last_observation().await;
+    let observation = run.reader.last().await;
     let clone = FailedClone {
         droplet: droplet.clone(),
         account: observation.as_ref().and_then(|seen| seen.account_id.clone()),

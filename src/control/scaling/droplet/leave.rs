@@ -7,6 +7,8 @@
 //! leave: a trial that never passed the check, those that a release has replaced or no longer
 //! needs, and, during a rollback, those of the bad version if most other droplets are healthy.
 
+use std::sync::OnceLock;
+
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
 use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
@@ -20,6 +22,7 @@ use crate::model::cluster::{
     Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
     PROTECT_TAG, advise,
 };
+use crate::model::policy::Refusal;
 use crate::util::advice::{self, dropscale};
 
 pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
@@ -120,6 +123,8 @@ pub struct Removal<'a> {
     form: Form,
     /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
+    /// Why the cluster needs another clone of the same scale-down, once that has turned out.
+    needs_clones: Option<&'a OnceLock<Refusal>>,
     /// What the result says besides the removal.
     remarks: Vec<String>,
 }
@@ -132,8 +137,14 @@ impl<'a> Removal<'a> {
             options,
             form: Form::of(&work.run.spec),
             must_reattach_on_cancel: false,
+            needs_clones: None,
             remarks: Vec::new(),
         }
+    }
+
+    /// Also keeps the clone if this refusal is set before its shutdown.
+    pub fn unless(self, needs_clones: &'a OnceLock<Refusal>) -> Self {
+        Self { needs_clones: Some(needs_clones), ..self }
     }
 
     /// Removes the clone, or keeps it if it is needed. Releases `turn` as soon as the clone gets no
@@ -335,7 +346,7 @@ impl<'a> Removal<'a> {
         self.check_others(&observation)?;
 
         // If another clone of this operation has turned out to be needed, so is this one.
-        match self.work.run.needs_clones.get() {
+        match self.needs_clones.and_then(OnceLock::get) {
             Some(refusal) => Err(refusal.clone().into()),
             None => Ok(()),
         }
@@ -346,7 +357,7 @@ impl<'a> Removal<'a> {
     /// tag.
     async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
-        if let Err(lock_lost) = work.check_lock().await {
+        if let Err(lock_lost) = work.run.lock.check().await {
             return lock_lost.and(how_to_finish());
         }
 
@@ -383,7 +394,7 @@ impl<'a> Removal<'a> {
     }
 
     async fn return_to_service(&self) -> Result<(), OperationError> {
-        let observation = self.work.run.reader.lock().await.observer.read().await?;
+        let observation = self.work.run.reader.read_once().await?;
         if observation.member(self.clone.id).is_some_and(Member::is_off) {
             return Err(OperationError::failed(FailureClass::Attach, "it is off"));
         }

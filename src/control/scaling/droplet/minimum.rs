@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::deletion;
 use super::leave::Removal;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{Reads, RetryPause, lock};
+use crate::control::scaling::run::{Reads, RetryPause};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletStatus, FailureClass, Health, Member, Membership, Observation,
     Problem, elapsed,
@@ -45,7 +45,7 @@ impl Removal<'_> {
             return Ok(observation);
         }
 
-        let deadline = Instant::now() + run.patience(run.spec.timing.attach);
+        let deadline = Instant::now() + run.failures.patience(run.spec.timing.attach);
         let mut retry = RetryPause::new(&run.spec.timing);
         let is_unread = |problem: &&Problem| matches!(problem, Problem::MetricsUnread { .. });
         while let Some(problem) = observation.problems.iter().find(is_unread) {
@@ -75,7 +75,7 @@ impl Removal<'_> {
     pub fn check_others(&self, observation: &Observation) -> Result<(), Refusal> {
         let mut leaving = BTreeSet::from([self.clone.id]);
         if self.options.is_simultaneous {
-            leaving.extend(lock(&self.work.run.state).droplets());
+            leaving.extend(self.work.run.progress.droplets());
         }
         let min = self.work.run.policy.in_force(observation).min;
         if !observation.can_spare_all(&leaving, min) {

@@ -57,7 +57,7 @@ impl TaggedClone {
         work: &DropletWork<'_>,
     ) -> Result<Option<Droplet>, OperationError> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
-        let why = match droplet.role(&work.run.spec, work.run.base()) {
+        let why = match droplet.role(&work.run.spec, work.run.lock.base()) {
             Role::Clone if droplet.has_tag(&self.tag) => return Ok(Some(droplet)),
             Role::Clone => NotRemovable::Untagged,
             _ => NotRemovable::Disowned,
@@ -100,7 +100,7 @@ impl TaggedClone {
 
     /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.
     pub fn require_removable(&self, run: &Run, droplet: &Droplet) -> Result<(), Refusal> {
-        let why = if droplet.role(&run.spec, run.base()) != Role::Clone {
+        let why = if droplet.role(&run.spec, run.lock.base()) != Role::Clone {
             NotRemovable::Disowned
         } else if droplet.tags.iter().any(|tag| run.spec.is_base_tag(tag)) {
             NotRemovable::BaseElsewhere

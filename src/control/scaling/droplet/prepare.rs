@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use super::{Form, TaggedClone};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Meanwhile, Run, lock};
+use crate::control::scaling::run::{DropletWork, Meanwhile, Run};
 use crate::io::cloud::Cloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError};
 use crate::model::cluster::{
@@ -72,7 +72,8 @@ pub async fn prepare(
         .wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.wait_for_droplet()))
         .await?;
     let end = work.wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.run())).await?;
-    let is_recorded = work.record_output(&format!("{}\n{}", end.stdout, end.stderr));
+    let output = format!("{}\n{}", end.stdout, end.stderr);
+    let is_recorded = work.run.progress.record_output(work.index, &output);
 
     if let Some(why) = explain(&end, preparation) {
         let mut stop = failed(droplet, &why);
@@ -85,7 +86,7 @@ pub async fn prepare(
         return Err(stop);
     }
 
-    lock(&work.run.preparation_times).push(started_at.elapsed());
+    work.run.shared.add_preparation(started_at.elapsed());
     work.untag(UNPREPARED_TAG, droplet.id).await?;
     Ok(cloud_init_remark)
 }
@@ -170,7 +171,7 @@ impl Preparing<'_> {
     async fn run_marked(&self, earlier_run: EarlierRun) -> Result<HookEnd, OperationError> {
         let work = self.work;
         if matches!(Form::of(&work.run.spec), Form::Balancer) {
-            work.check_lock().await?;
+            work.run.lock.check().await?;
             return Ok(self.run_once().await);
         }
 
@@ -180,7 +181,7 @@ impl Preparing<'_> {
 
         let has_ended = matches!(end.result, Ok(()) | Err(HookError::Failed { code: Some(_), .. }));
         if has_ended && earlier_run == EarlierRun::NotRunning {
-            work.check_lock().await?;
+            work.run.lock.check().await?;
             work.run.attempt(work.run.cloud.delete_tag(&tag)).await;
         }
         Ok(end)
@@ -279,8 +280,8 @@ fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
 /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
 /// similar time is not replaced.
 pub async fn store_preparation_time(run: &Run) {
-    let Some(longest) = lock(&run.preparation_times).iter().max().copied() else { return };
-    let Some(base_id) = run.base() else { return };
+    let Some(longest) = run.shared.longest_preparation() else { return };
+    let Some(base_id) = run.lock.base() else { return };
     let Ok(base) = run.cloud.droplet(base_id).await else { return };
 
     // Tags hold whole seconds, so this rounds up.

@@ -5,7 +5,7 @@ use tokio::time::timeout;
 
 use crate::control::scaling::response_watch::{Occasion, Reading, ResponseWatch, ServerErrors};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Meanwhile, lock};
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::control::scaling::{Origin, Phase};
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{DropletId, FailureClass, Observation};
@@ -21,7 +21,8 @@ pub async fn watch_responses(
     let run = work.run;
     let mut watch = ResponseWatch::new(occasion);
     let is_command = matches!(run.operation.origin, Origin::Command { .. });
-    if !is_command || !watch.start(&lock(&run.state), observation, run.cloud.clock().now()) {
+    let now = run.cloud.clock().now();
+    if !is_command || !run.progress.inspect(|state| watch.start(state, observation, now)) {
         return Ok(None);
     }
 
@@ -31,7 +32,7 @@ pub async fn watch_responses(
         return Ok(remark(&watch));
     }
 
-    if lock(&run.state).current().is_none_or(|current| current.phase != Phase::Health) {
+    if run.progress.inspect(|state| Some(state.current()?.phase)) != Some(Phase::Health) {
         work.enter(Phase::Health);
     }
     let wait = Box::pin(wait_for_result(&mut watch, work, observation));
@@ -55,7 +56,8 @@ async fn wait_for_result(
             work.note(watch.describe_wait(observation));
             is_wait_noted = true;
         }
-        *lock(&work.run.interruption) = watch.describe_early_end("interrupted", observation, None);
+        let interruption = watch.describe_early_end("interrupted", observation, None);
+        work.run.checkpoint.set_interruption(interruption);
         work.wait(ResponseWatch::interval(&work.run.spec.timing)).await?;
     };
 
@@ -69,7 +71,7 @@ async fn wait_for_result(
         Some(text) => {
             // The newest sample can be fine only because the suspect has left.
             if watch.has_seen_rise() {
-                *lock(&work.run.server_errors) = Some(ServerErrors::Risen);
+                work.run.checkpoint.set_server_errors(ServerErrors::Risen);
             }
             Err(OperationError::failed(FailureClass::Changed, text))
         }
@@ -86,8 +88,7 @@ async fn read(
     work: &DropletWork<'_>,
     observation: &Observation,
 ) -> Reading {
-    let reader = work.run.reader.lock().await;
-    let reading = watch.read(&reader.observer, observation, &work.run.spec.timing).await;
-    *lock(&work.run.server_errors) = Some(watch.server_errors());
+    let reading = work.run.reader.update_watch(watch, observation, &work.run.spec.timing).await;
+    work.run.checkpoint.set_server_errors(watch.server_errors());
     reading
 }

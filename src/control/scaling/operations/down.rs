@@ -8,6 +8,7 @@
 
 use std::borrow::Cow;
 use std::fmt::Display;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use crate::control::scaling::plan::{
     CostChange, PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock,
 };
 use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
-use crate::control::scaling::run::{DropletWork, Run};
+use crate::control::scaling::run::{DropletWork, Run, lock, records};
 use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection, resize};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
@@ -314,11 +315,11 @@ impl Departure<'_> {
 }
 
 pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
-    let (observation, planned) = run.lock_cluster().await?;
+    let (observation, planned) = lock::acquire(run).await?;
     check_reservation(run, &observation)?;
-    run.write_cooldown_tag().await?;
+    records::start_cooldown(run).await?;
     // If this fails, only `history` is incomplete.
-    let record = run.scaling_tag(&observation, &planned);
+    let record = records::scaling_tag(run, &observation, &planned);
     run.attempt(run.cloud.create_tag(&record)).await;
 
     let planned = resize::commit_to(run, planned, &observation)?;
@@ -328,7 +329,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
             run.steering.reversible.allow(clone.droplet);
         }
     }
-    Box::pin(run.record_removal(clones)).await;
+    Box::pin(records::write_removal(run, clones)).await;
     let work = run.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
     let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
     let removals = work.into_iter().zip(departures).collect();
@@ -368,6 +369,7 @@ pub async fn remove_all(
 ) -> Vec<DropletResult> {
     let started_at = Instant::now();
     let turns = &AsyncMutex::new(());
+    let needs_clones = &OnceLock::new();
     let is_stopped = &AtomicBool::new(false);
 
     let tasks = removals.into_iter().map(|(work, departure)| async move {
@@ -377,12 +379,13 @@ pub async fn remove_all(
             return Ok(Done::new(&clone.name, UNCHANGED));
         }
 
-        let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
+        let removal = Removal::new(&work, &clone, options).unless(needs_clones);
+        let result = work.end(removal.run(Some(turn)).await);
         run.steering.reversible.end(clone.id);
         match &result {
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                 // Only the first reason counts.
-                let _ = run.needs_clones.set(refusal.clone());
+                let _ = needs_clones.set(refusal.clone());
                 is_stopped.store(true, Ordering::Relaxed);
             }
             Err(stop) if stop.has_class(FailureClass::Api) => {

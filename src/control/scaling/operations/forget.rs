@@ -2,7 +2,7 @@
 
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{LimitReset, Task};
@@ -44,7 +44,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
         let tag = limit.tag(prefix);
         work.change(|| run.cloud.delete_tag(&tag)).await?;
     }
-    run.note_setting(Task::ForgetLimit, None);
+    records::note_setting(run, Task::ForgetLimit, None);
 
     Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
 }

@@ -3,7 +3,7 @@
 
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{
@@ -122,9 +122,9 @@ pub async fn execute(
     }
 
     if let Some(TemporaryLimits { until, min, max, .. }) = limits {
-        run.note_setting(Task::SetLimits, Some(SettingTerms { until, min, max }));
+        records::note_setting(run, Task::SetLimits, Some(SettingTerms { until, min, max }));
     } else if !old_tags.is_empty() {
-        run.note_setting(Task::EndLimits, None);
+        records::note_setting(run, Task::EndLimits, None);
     }
 
     Ok(vec![work.end(Ok(describe_limits(run, limits, &observation)))])

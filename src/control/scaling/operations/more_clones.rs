@@ -12,7 +12,7 @@ use super::up::{self, Batch};
 use crate::control::scaling::Resize;
 use crate::control::scaling::resize::plan_resize;
 use crate::control::scaling::result::{DropletResult, OperationError};
-use crate::control::scaling::run::{Run, lock};
+use crate::control::scaling::run::{Run, lock, records};
 use crate::model::cluster::{DropletId, Observation, TemporaryLimits};
 
 /// How often the operation's own progress is checked. That takes no request.
@@ -61,10 +61,9 @@ async fn next_batch(run: &Run) -> Batch<'_> {
 /// Returns the clones of this operation that exist. Returns `None` while there may be one
 /// without a known ID, because the maximum cannot be checked then.
 fn created_clones(run: &Run) -> Option<Vec<DropletId>> {
-    let leftovers = lock(&run.leftovers).clone();
     let mut ids = Vec::new();
-    for (index, clone) in lock(&run.state).clones.iter().enumerate() {
-        let has_left_nothing = clone.outcome.is_some() && !leftovers.contains_key(&index);
+    for (index, clone) in run.progress.clones().iter().enumerate() {
+        let has_left_nothing = clone.outcome.is_some() && run.checkpoint.leftover(index).is_none();
         if !has_left_nothing {
             let id = clone.droplet?;
             ids.push(id);
@@ -87,10 +86,10 @@ async fn take_batch<'a>(
     }
 
     let plan = plan_resize(run, resize, &observation)?;
-    let record_tag = run.scaling_tag(&observation, &plan);
-    let first_index = lock(&run.state).clones.len();
+    let record_tag = records::scaling_tag(run, &observation, &plan);
+    let first_index = run.progress.clone_count();
     let additions = up::describe_additions(run, &plan, &observation, first_index, &record_tag)?;
-    if run.preemption.has_begun() || !run.steering.resize.take(resize) {
+    if run.lock.is_preempted() || !run.steering.resize.take(resize) {
         return Ok(None);
     }
 
@@ -100,8 +99,8 @@ async fn take_batch<'a>(
 
 /// Reads the cluster with the limits from the base droplet itself, because lists may be stale.
 async fn read_with_current_limits(run: &Run) -> Result<Arc<Observation>, OperationError> {
-    let mut observation = run.read_with_lock().await?;
-    if let Some(id) = run.base()
+    let mut observation = lock::read_with_lock(run).await?;
+    if let Some(id) = run.lock.base()
         && let Some(base) = run.start().read_droplet(id).await?
     {
         let limits = TemporaryLimits::parse_all(&run.spec.clone_prefix, &base.tags);

@@ -2,7 +2,7 @@
 
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, Cloud};
 use crate::model::cluster::{Observation, Pause, SettingTerms, Task};
@@ -90,9 +90,9 @@ pub async fn execute(
     }
 
     if let Some(Pause { until }) = pause {
-        run.note_setting(Task::Pause, Some(SettingTerms { until, min: 0, max: 0 }));
+        records::note_setting(run, Task::Pause, Some(SettingTerms { until, min: 0, max: 0 }));
     } else if !old_tags.is_empty() {
-        run.note_setting(Task::Resume, None);
+        records::note_setting(run, Task::Resume, None);
     }
 
     let text = match pause {

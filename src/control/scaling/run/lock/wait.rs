@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{DropletWork, Leftover, batch, lock};
+use super::{give_up, open};
 use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::{DropletWork, Leftover, reader};
 use crate::model::cluster::{DropletId, FailureClass};
 
 /// How often to check that the droplet still exists, in multiples of `timing.step_poll`.
@@ -42,16 +43,16 @@ impl DropletWork<'_> {
     ) -> Result<T, OperationError> {
         let watch = Watch { work: self, droplet, missing_since: None };
         let watched = Box::pin(watch.during(wait));
-        let is_successor = self.run.continues_successor(droplet).await;
+        let is_successor = open::continues_successor(self.run, droplet).await;
         match meanwhile {
             Meanwhile::KeepLock => watched.await,
             Meanwhile::OpenLock => self.wait_with_open_lock(droplet, watched).await,
-            Meanwhile::HandOver if is_successor || self.run.opens_for_new_clones() => {
+            Meanwhile::HandOver if is_successor || open::opens_for_new_clones(self.run) => {
                 self.wait_with_open_lock(droplet, self.unless_preempted(droplet, watched)).await
             }
             Meanwhile::HandOver => self.unless_preempted(droplet, watched).await,
             Meanwhile::Unlock => {
-                Box::pin(self.run.unlock()).await;
+                Box::pin(give_up(self.run)).await;
                 watched.await
             }
         }
@@ -66,18 +67,13 @@ impl DropletWork<'_> {
     ) -> Result<T, OperationError> {
         let result = self.letting_lock_open(wait).await;
         let close = Box::pin(async { self.close_lock().await.map(drop) });
-        if result.is_ok() && self.run.open_lock.is_open() {
+        if result.is_ok() && self.run.lock.is_open() {
             let watch = Watch { work: self, droplet, missing_since: None };
             Box::pin(watch.beside(close)).await?;
         } else {
             close.await?;
         }
         result
-    }
-
-    /// Returns true if a wait has found that this droplet is deleted.
-    pub fn is_deleted(&self, droplet: DropletId) -> bool {
-        lock(&self.run.deleted).contains(&droplet)
     }
 }
 
@@ -95,7 +91,7 @@ impl Watch<'_> {
     ) -> Result<T, OperationError> {
         // A droplet that was only just requested can be missing for minutes. The wait for its
         // creation reads it anyway, and notices if it disappears after that.
-        let leftover = lock(&self.work.run.leftovers).get(&self.work.index).copied();
+        let leftover = self.work.run.checkpoint.leftover(self.work.index);
         if leftover == Some(Leftover::Created(self.droplet)) {
             return wait.await;
         }
@@ -159,7 +155,7 @@ impl Watch<'_> {
 
         let interval = interval.max(SHORTEST_CHECK_INTERVAL);
         self.work.wait(interval).await?;
-        if batch::is_listed(self.work, self.droplet, interval).await {
+        if reader::is_listed(self.work, self.droplet, interval).await {
             return Ok(());
         }
         self.check().await
@@ -183,14 +179,14 @@ impl Watch<'_> {
             work.note("DigitalOcean cannot find it; checking whether it was deleted");
             return Ok(());
         }
-        lock(&work.run.deleted).insert(droplet);
+        work.run.reader.note_deleted(droplet);
         let text = format!("{} was deleted while dropscale waited for it", self.name());
         Err(OperationError::failed(FailureClass::Changed, text))
     }
 
     fn name(&self) -> String {
-        let state = lock(&self.work.run.state);
-        let name = state.clones.get(self.work.index).and_then(|clone| clone.name.clone());
+        let index = self.work.index;
+        let name = self.work.run.progress.inspect(|state| state.clones.get(index)?.name.clone());
         name.unwrap_or_else(|| format!("droplet {}", self.droplet))
     }
 }

@@ -19,8 +19,8 @@ use jiff::Timestamp;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::RetryPause;
 use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::RetryPause;
 use crate::control::scaling::{Phase, Refusal};
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::model::cluster::{

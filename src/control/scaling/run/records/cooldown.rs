@@ -1,0 +1,34 @@
+//! The cooldown tag, which keeps all machines from scaling again too soon.
+
+use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::{Run, lock};
+use crate::io::cloud::Cloud;
+use crate::model::cluster::Marker;
+use crate::model::policy::Refusal;
+
+/// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock:
+/// if it wrote one at the same time, this operation withdraws.
+pub async fn start_cooldown(run: &Run) -> Result<(), OperationError> {
+    let start = run.start();
+    let Some(base) = run.lock.base() else { return Ok(()) };
+    let marker = *run.records.cooldown_tag.get_or_init(|| Marker { at: run.cloud.clock().now() });
+    start.tag(&marker.tag(&run.spec.clone_prefix), base).await?;
+    if run.options.is_confirmed {
+        return Ok(());
+    }
+
+    let tags = start.read_droplet(base).await?.map_or_default(|droplet| droplet.tags);
+    lock::check_pause(run, &tags)?;
+    Ok(check_other_cooldowns(run, marker, &tags)?)
+}
+
+/// Refuses during the cooldown of any marker but this one.
+fn check_other_cooldowns(run: &Run, marker: Marker, tags: &[String]) -> Result<(), Refusal> {
+    let now = run.cloud.clock().now();
+    let markers = tags.iter().filter_map(|tag| Marker::parse(&run.spec.clone_prefix, tag));
+    let others = markers.filter(|other| other.at.as_second() != marker.at.as_second());
+    match others.filter_map(|other| other.remaining(now, run.policy.scaling_interval)).max() {
+        None => Ok(()),
+        Some(remaining) => Err(Refusal::Cooldown { remaining }),
+    }
+}
