@@ -8,6 +8,7 @@ pub mod faults;
 mod hotfix;
 pub mod large;
 mod late_advice;
+mod locking;
 mod named_rollback;
 mod overspending;
 mod rejection;

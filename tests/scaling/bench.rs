@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{
-    CloneSpec, ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
+    CloneSpec, ClusterSpec, Lock, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
 };
 use dropscale::config::{ClusterConfig, ReloadedSettings};
 use dropscale::io::hook::Hooks;
@@ -310,6 +310,35 @@ impl Bench {
             _ = victim.wait_for(|killed| *killed) => {}
             _ = operation => {}
         }
+    }
+
+    /// Runs an operation whose machine freezes during the first call that `is_last` accepts, until
+    /// its lock is too old for a change. The lock cannot be renewed afterwards.
+    pub async fn lose_lock_during(
+        &self,
+        mut is_last: impl FnMut(&Call) -> bool + Send + 'static,
+        operation: impl Future<Output = OperationState>,
+    ) -> OperationState {
+        let (freezer, mut frozen) = tokio::sync::watch::channel(false);
+        self.world.with(|world| {
+            world.inject(move |call| {
+                if is_last(call) {
+                    freezer.send_replace(true);
+                }
+                let is_lock =
+                    call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:claim");
+                if is_lock && *freezer.borrow() { ApiFault::ConnectionLost } else { ApiFault::None }
+            });
+        });
+
+        let mut operation = Box::pin(operation);
+        tokio::select! {
+            biased;
+            _ = frozen.wait_for(|frozen| *frozen) => {}
+            end = &mut operation => panic!("the call was never made: {end:#?}"),
+        }
+        tokio::time::sleep(Lock::LEASE * 2 / 3).await;
+        operation.await
     }
 
     /// Checks what must be true when nothing is running any more.

@@ -39,12 +39,13 @@ pub async fn write_release(
         observation.version_in_use(spec).is_ok_and(|in_use| in_use != release.in_use);
     delete_superseded(work.run, &tags, changes_version).await;
     archive_records(work.run, &tags, record, observation, base).await;
-    prove_snapshots(work.run, &tags, observation).await;
+    prove_snapshots(work, &tags, observation).await;
     Ok(number)
 }
 
 /// Replaces the request tag of each finished snapshot with a lasting proof that dropscale took it.
-async fn prove_snapshots(run: &Run, tags: &[AccountTag], observation: &Observation) {
+async fn prove_snapshots(work: &DropletWork<'_>, tags: &[AccountTag], observation: &Observation) {
+    let run = work.run;
     let prefix = &run.spec.clone_prefix;
     for tag in tags {
         if let Some(request) = SnapshotRequest::parse(prefix, &tag.name)
@@ -53,11 +54,16 @@ async fn prove_snapshots(run: &Run, tags: &[AccountTag], observation: &Observati
         {
             let proof_tag = proof.tag(prefix);
             let is_written = tags.iter().any(|other| other.name == proof_tag);
-            if is_written || run.cloud.create_tag(&proof_tag).await.is_ok() {
+            if is_written || write_proof(work, &proof_tag).await.is_ok() {
                 run.attempt(run.cloud.delete_tag(&tag.name)).await;
             }
         }
     }
+}
+
+async fn write_proof(work: &DropletWork<'_>, tag: &str) -> Result<(), OperationError> {
+    work.run.lock.check().await?;
+    Ok(work.run.cloud.create_tag(tag).await?)
 }
 
 fn next_number(tags: &[AccountTag], observation: &Observation, prefix: &str) -> u32 {
