@@ -1,12 +1,13 @@
-//! A shutdown whose first request has failed, and whose repetition is refused.
+//! A shutdown whose repeated request is refused, or whose operation has lost its lock.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::simulator::{ApiError, ApiFault};
+use dropscale::scaling::Change;
+use dropscale::simulator::{ApiError, ApiFault, Call};
 use tokio::time::Instant;
 
-use super::bench::Bench;
+use super::bench::{Bench, pending};
 
 /// Removes a clone whose shutdown requests get these faults. Returns the result, and the time from
 /// the first request for the shutdown to the first one for the deletion.
@@ -69,4 +70,27 @@ async fn a_longer_timeout_is_only_advised_for_a_shutdown_that_has_started() {
         assert_eq!(result.contains("timing.shutdown"), has_started, "{result}");
         assert_eq!(result.contains("could not be shut down first"), !has_started, "{result}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_removal_that_loses_its_lock_while_it_reads_the_actions_shuts_nothing_down() {
+    let bench = Bench::new("");
+    let draining = pending(10).draining();
+    let actions = bench.by_hand("web001", |world, id| {
+        world.create_tag(&draining).unwrap();
+        world.tag_droplet(&draining, id).unwrap();
+        format!("/v2/droplets/{id}/actions")
+    });
+    let shutdown = format!("POST {actions}");
+
+    let mut has_drained = false;
+    let is_last_read = move |call: &Call| {
+        has_drained |= call.path.starts_with("/v2/tags/dropscale-check:");
+        has_drained && call.method == "GET" && call.path.starts_with(&actions)
+    };
+    let recovery = bench.lose_lock_during(is_last_read, bench.run(Change::Recover)).await;
+
+    assert!(!bench.mutations().contains(&shutdown), "{recovery:#?}");
+    let result = recovery.outcome.unwrap().text().plain();
+    assert!(result.contains("could not be renewed"), "{result}");
 }
