@@ -9,8 +9,8 @@ use tokio::time::{Instant, timeout};
 
 use super::run::DropletWork;
 use super::{Change, Plan};
-use crate::control::observe::{SnapshotUsesError, read_snapshot_uses};
-use crate::io::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind};
+use crate::control::observe::SnapshotUsesError;
+use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::{Policy, SnapshotRetention};
 use crate::model::release::{SnapshotUses, UnneededSnapshot, has_ended_well};
@@ -101,30 +101,35 @@ impl Deletion<'_> {
         due.retain(|snapshot| !self.tried.contains(&snapshot.image.id));
 
         for snapshot in due {
-            self.work.run.lock.check().await.map_err(|error| error.text().plain())?;
+            let permit = self.work.permit().await.map_err(|error| error.text().plain())?;
             if read_at.elapsed() > LISTS_VALID_FOR {
                 return Ok(Round::ListsOutdated);
             }
             self.slow_reads = 0;
-            self.delete(snapshot).await?;
+            self.tried.insert(snapshot.image.id);
+            let response = permit.delete_snapshot(snapshot.image.id).await;
+            self.handle_response(snapshot, response).await?;
         }
         Ok(Round::Complete)
     }
 
     async fn read_uses(&self) -> Result<SnapshotUses, String> {
-        let cloud = &*self.work.run.cloud;
+        let cloud = &self.work.run.cloud;
         let limit = self.work.run.spec.timing.attach + cloud.longest_wait();
-        match timeout(limit, read_snapshot_uses(cloud)).await {
+        match timeout(limit, cloud.snapshot_uses()).await {
             Ok(uses) => uses.map_err(|error| error.to_string()),
             Err(_) => Err(TOO_SLOW.to_owned()),
         }
     }
 
-    /// Deletes a snapshot. Fails only for an error that would affect the other snapshots as well.
-    async fn delete(&mut self, snapshot: UnneededSnapshot) -> Result<(), String> {
+    /// Fails only for an error that would affect the other snapshots as well.
+    async fn handle_response(
+        &mut self,
+        snapshot: UnneededSnapshot,
+        response: Result<(), CloudError>,
+    ) -> Result<(), String> {
         let name = &snapshot.image.name;
-        self.tried.insert(snapshot.image.id);
-        match self.work.run.cloud.delete_snapshot(snapshot.image.id).await {
+        match response {
             Ok(()) => self.forget(snapshot).await,
             Err(CloudError { kind: CloudErrorKind::MissingScope { .. }, .. }) => {
                 return Err(
@@ -168,7 +173,8 @@ impl Deletion<'_> {
         self.work.note(text);
 
         if let Some(proof) = snapshot.proof {
-            run.attempt(run.cloud.delete_tag(&proof.tag(&run.spec.clone_prefix))).await;
+            let tag = proof.tag(&run.spec.clone_prefix);
+            run.attempt(|permit| permit.delete_tag(&tag)).await;
         }
         self.deleted.push(snapshot);
     }

@@ -3,7 +3,6 @@
 use super::Origin;
 use super::result::OperationError;
 use super::run::{DropletWork, Run};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Backoff, CaveatsTag, DropletId, Milestone, MilestoneTag, Observation, Release, ReleaseRecord,
     SnapshotProof, SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,
@@ -55,15 +54,15 @@ async fn prove_snapshots(work: &DropletWork<'_>, tags: &[AccountTag], observatio
             let proof_tag = proof.tag(prefix);
             let is_written = tags.iter().any(|other| other.name == proof_tag);
             if is_written || write_proof(work, &proof_tag).await.is_ok() {
-                run.attempt(run.cloud.delete_tag(&tag.name)).await;
+                run.attempt(|permit| permit.delete_tag(&tag.name)).await;
             }
         }
     }
 }
 
 async fn write_proof(work: &DropletWork<'_>, tag: &str) -> Result<(), OperationError> {
-    work.run.lock.check().await?;
-    Ok(work.run.cloud.create_tag(tag).await?)
+    let permit = work.permit().await?;
+    Ok(permit.create_tag(tag).await?)
 }
 
 fn next_number(tags: &[AccountTag], observation: &Observation, prefix: &str) -> u32 {
@@ -78,7 +77,7 @@ async fn delete_superseded(run: &Run, tags: &[AccountTag], changes_version: bool
     let prefix = &run.spec.clone_prefix;
     for tag in tags {
         if Release::parse(prefix, &tag.name).is_some() {
-            run.attempt(run.cloud.delete_tag(&tag.name)).await;
+            run.attempt(|permit| permit.delete_tag(&tag.name)).await;
         }
     }
 
@@ -87,7 +86,7 @@ async fn delete_superseded(run: &Run, tags: &[AccountTag], changes_version: bool
         let is_scaling_backoff = Backoff::parse(prefix, &tag.name).is_some();
         // Failures of scaling say nothing about another version.
         if is_release_backoff || (is_scaling_backoff && changes_version) {
-            run.attempt(run.cloud.delete_tag(&tag.name)).await;
+            run.attempt(|permit| permit.delete_tag(&tag.name)).await;
         }
     }
 }
@@ -112,9 +111,9 @@ async fn archive_records(
         let is_expired = newest_expired.is_some_and(|expired| record.id <= expired.id);
 
         if is_of_deleted_cluster || is_replaced || is_expired {
-            run.attempt(run.cloud.delete_tag(&tag.name)).await;
+            run.attempt(|permit| permit.delete_tag(&tag.name)).await;
         } else if tag.is_attached {
-            run.attempt(run.cloud.untag_droplet(&tag.name, base)).await;
+            run.attempt(|permit| permit.untag_droplet(&tag.name, base)).await;
         }
     }
 }
@@ -128,7 +127,7 @@ pub async fn approve_deletions(
     let Origin::Release { approved_snapshots } = &work.run.operation.origin else { return Ok(()) };
     for proof in approved_snapshots {
         let tag = proof.approval_tag(&work.run.spec.clone_prefix, record.id, record.at);
-        work.change(|| work.run.cloud.create_tag(&tag)).await?;
+        work.change(|permit| permit.create_tag(&tag)).await?;
     }
     Ok(())
 }
@@ -143,7 +142,8 @@ pub async fn write_caveats(
     let base = observation.require_base(spec).map_err(Refusal::from)?.droplet.id;
     work.tag(&caveats.tag(&spec.clone_prefix), base).await?;
     for earlier in observation.caveats_tags().filter(|tag| !tag.outlasts(caveats.release)) {
-        work.run.attempt(work.run.cloud.delete_tag(&earlier.tag(&spec.clone_prefix))).await;
+        let tag = earlier.tag(&spec.clone_prefix);
+        work.run.attempt(|permit| permit.delete_tag(&tag)).await;
     }
     Ok(())
 }
@@ -181,7 +181,8 @@ pub async fn record_end(
     let ended = ReleaseRecord { returns_base, minutes, ..record.clone() };
 
     work.tag(&ended.tag(prefix), base).await?;
-    work.run.attempt(work.run.cloud.delete_tag(&record.tag(prefix))).await;
+    let earlier = record.tag(prefix);
+    work.run.attempt(|permit| permit.delete_tag(&earlier)).await;
     Ok(())
 }
 
@@ -201,7 +202,7 @@ pub async fn end_release(
             || is_approval(name, observation, prefix)
             || MilestoneTag::parse(prefix, name).is_some();
         if is_obsolete {
-            work.run.attempt(work.run.cloud.delete_tag(name)).await;
+            work.run.attempt(|permit| permit.delete_tag(name)).await;
         }
     }
 
@@ -224,7 +225,7 @@ async fn delete_attached_last(
 ) -> Result<(), OperationError> {
     tags.sort_by_key(|tag| tag.is_attached);
     for tag in tags {
-        work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
+        work.change(|permit| permit.delete_tag(&tag.name)).await?;
     }
     Ok(())
 }
@@ -257,7 +258,7 @@ pub async fn unpair(
             if let Some((predecessor, _)) = parse_replaces(tag)
                 && is_wanted(successor.id, predecessor)
             {
-                work.change(|| work.run.cloud.delete_tag(tag)).await?;
+                work.change(|permit| permit.delete_tag(tag)).await?;
             }
         }
     }
@@ -284,7 +285,7 @@ async fn delete_abandoned(
 
         let tag = AccountTag { name, is_attached };
         if is_abandoned(&tag, observation, &work.run.spec.clone_prefix) {
-            work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
+            work.change(|permit| permit.delete_tag(&tag.name)).await?;
         } else {
             remaining.push(tag);
         }

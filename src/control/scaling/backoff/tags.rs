@@ -5,7 +5,6 @@ use jiff::Timestamp;
 
 use super::{Effect, Ending};
 use crate::control::scaling::run::Run;
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{Backoff, DropletId, FailedAttempt, FailureClass, FailureRecord, Work};
 
 /// The tags of the base droplet, with those that are only in memory.
@@ -172,7 +171,7 @@ impl<'a> BaseTags<'a> {
         // Tags hold whole seconds, so a new one can be the same as the last.
         earlier.retain(|old| *old != tag);
 
-        if run.attempt(run.cloud.add_tag(&tag, self.base)).await {
+        if run.attempt(|permit| permit.add_tag(&tag, self.base)).await {
             for old in earlier {
                 self.delete(&old).await;
             }
@@ -186,7 +185,7 @@ impl<'a> BaseTags<'a> {
 
     async fn delete(&self, tag: &str) {
         self.run.unwritten.forget(tag);
-        self.run.attempt(self.run.cloud.delete_tag(tag)).await;
+        self.run.attempt(|permit| permit.delete_tag(tag)).await;
     }
 
     /// Returns the time until which another failure still counts as one more in a row.

@@ -5,7 +5,7 @@
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Leftover, Meanwhile};
-use crate::io::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, NewDroplet};
+use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, NewDroplet};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Message, OperationTag, PROTECT_TAG, elapsed,
     format_duration,
@@ -21,10 +21,10 @@ pub async fn create(
 ) -> Result<DropletId, OperationError> {
     let mut other_sizes = other_sizes.iter();
     loop {
-        work.run.lock.check().await?;
+        let permit = work.permit().await?;
         // If the operation is interrupted from here on, others may not see the droplet yet.
         work.set_leftover(Some(Leftover::Requested));
-        let error = match work.run.cloud.create_droplet(request).await {
+        let error = match permit.create_droplet(request).await {
             Ok(droplet) => {
                 work.set_leftover(Some(Leftover::Created(droplet.id)));
                 return Ok(droplet.id);

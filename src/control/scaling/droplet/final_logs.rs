@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::control::scaling::run::DropletWork;
-use crate::io::cloud::Cloud;
 use crate::io::hook::FailedClone;
 use crate::model::cluster::{ClusterSpec, Droplet, Health, Member, Observation, ReleaseState};
 

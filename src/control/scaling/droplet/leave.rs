@@ -17,7 +17,6 @@ use crate::control::scaling::result::{
     Done, DropletResult, OperationError, Outdated, ResultText, how_to_finish,
 };
 use crate::control::scaling::run::{DropletWork, Leftover};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
     PROTECT_TAG, advise,
@@ -181,7 +180,7 @@ impl<'a> Removal<'a> {
         match result {
             Ok(()) => {
                 work.enter(Phase::Cleanup);
-                work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
+                work.run.attempt(|permit| permit.delete_tag(&clone.tag)).await;
                 let mut done = Done::new(&clone.name, REMOVED);
                 for remark in self.remarks {
                     done = done.and(Some(remark));
@@ -225,7 +224,7 @@ impl<'a> Removal<'a> {
 
         work.enter(Phase::Attach);
         let Some(droplet) = clone.check_removable(work).await.map_err(explain)? else {
-            work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
+            work.run.attempt(|permit| permit.delete_tag(&clone.tag)).await;
             return Ok(Done::new(&clone.name, REMOVED));
         };
         let mut end = self.taken_back();
@@ -242,7 +241,7 @@ impl<'a> Removal<'a> {
         }
 
         work.enter(Phase::Cleanup);
-        work.change(|| work.run.cloud.delete_tag(&clone.tag)).await.map_err(explain)?;
+        work.change(|permit| permit.delete_tag(&clone.tag)).await.map_err(explain)?;
         work.set_leftover(None);
         Err(end)
     }
@@ -265,7 +264,7 @@ impl<'a> Removal<'a> {
         }
 
         work.enter(Phase::Cleanup);
-        work.change(|| work.run.cloud.delete_tag(&clone.tag)).await?;
+        work.change(|permit| permit.delete_tag(&clone.tag)).await?;
         let why = "its removal had failed, and may no longer be wanted";
         Ok(Done::new(&clone.name, KEPT).and(Some(why.to_owned())))
     }
@@ -335,7 +334,8 @@ impl<'a> Removal<'a> {
             self.remarks.push(format!("it has left {names} without a droplet, and still billed"));
         }
         if let Some(operation) = droplet.finishing() {
-            work.run.attempt(work.run.cloud.delete_tag(&operation.finishing())).await;
+            let tag = operation.finishing();
+            work.run.attempt(|permit| permit.delete_tag(&tag)).await;
         }
         Ok(())
     }
@@ -371,7 +371,7 @@ impl<'a> Removal<'a> {
                 ));
             }
         }
-        work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
+        work.run.attempt(|permit| permit.delete_tag(&clone.tag)).await;
         work.set_leftover(None);
 
         if stop.is_refusal() {

@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use crate::control::scaling::plan::PlannedDroplet;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration,
 };
@@ -119,9 +118,9 @@ impl TaggedClone {
     pub async fn delete_pending_tag(&self, work: &DropletWork<'_>) {
         let tagged = work.run.cloud.droplets(&self.tag).await;
         if tagged.is_ok_and(|droplets| droplets.iter().all(|droplet| droplet.id == self.id)) {
-            work.run.attempt(work.run.cloud.delete_tag(&self.tag)).await;
+            work.run.attempt(|permit| permit.delete_tag(&self.tag)).await;
         } else {
-            work.run.attempt(work.run.cloud.untag_droplet(&self.tag, self.id)).await;
+            work.run.attempt(|permit| permit.untag_droplet(&self.tag, self.id)).await;
         }
     }
 }

@@ -28,7 +28,6 @@ use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use super::{Form, TaggedClone};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, Run};
-use crate::io::cloud::Cloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError};
 use crate::model::cluster::{
     Droplet, FailureClass, OperationTag, Preparation, UNPREPARED_TAG, advise, format_duration,
@@ -182,7 +181,7 @@ impl Preparing<'_> {
         let has_ended = matches!(end.result, Ok(()) | Err(HookError::Failed { code: Some(_), .. }));
         if has_ended && earlier_run == EarlierRun::NotRunning {
             work.run.lock.check().await?;
-            work.run.attempt(work.run.cloud.delete_tag(&tag)).await;
+            work.run.attempt(|permit| permit.delete_tag(&tag)).await;
         }
         Ok(end)
     }
@@ -292,12 +291,12 @@ pub async fn store_preparation_time(run: &Run) {
     }
 
     let new_tag = preparation_tag(&run.spec.clone_prefix, time);
-    if !run.attempt(run.cloud.add_tag(&new_tag, base.id)).await {
+    if !run.attempt(|permit| permit.add_tag(&new_tag, base.id)).await {
         return;
     }
     for tag in old_tags {
         if *tag != new_tag {
-            run.attempt(run.cloud.delete_tag(tag)).await;
+            run.attempt(|permit| permit.delete_tag(tag)).await;
         }
     }
 }

@@ -7,7 +7,6 @@ use crate::control::scaling::response_watch::{Occasion, Reading, ResponseWatch, 
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::control::scaling::{Origin, Phase};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{DropletId, FailureClass, Observation};
 
 /// Watches the responses for all droplets of the operation, and shows that as the progress of this

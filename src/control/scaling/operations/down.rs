@@ -25,7 +25,7 @@ use crate::control::scaling::plan::{
 use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
 use crate::control::scaling::run::{DropletWork, Run, lock, records};
 use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection, resize};
-use crate::io::cloud::{ApiRequest, Cloud};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
     Role, advise,
@@ -320,7 +320,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     records::start_cooldown(run).await?;
     // If this fails, only `history` is incomplete.
     let record = records::scaling_tag(run, &observation, &planned);
-    run.attempt(run.cloud.create_tag(&record)).await;
+    run.attempt(|permit| permit.create_tag(&record)).await;
 
     let planned = resize::commit_to(run, planned, &observation)?;
     let clones = planned.existing();

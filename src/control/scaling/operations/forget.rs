@@ -4,7 +4,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan};
-use crate::io::cloud::{ApiRequest, Cloud};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{LimitReset, Task};
 use crate::model::policy::Refusal;
 
@@ -42,7 +42,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     work.tag(&LimitReset { at: observation.at }.tag(prefix), base.droplet.id).await?;
     for limit in observation.learned_limits(&run.spec) {
         let tag = limit.tag(prefix);
-        work.change(|| run.cloud.delete_tag(&tag)).await?;
+        work.change(|permit| permit.delete_tag(&tag)).await?;
     }
     records::note_setting(run, Task::ForgetLimit, None);
 

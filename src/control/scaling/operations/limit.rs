@@ -5,7 +5,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan};
-use crate::io::cloud::{ApiRequest, Cloud};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     MAX_MEMBERS_BY_ID, Membership, Observation, SettingTerms, Task, TemporaryLimits,
 };
@@ -118,7 +118,7 @@ pub async fn execute(
         old_tags.retain(|tag| *tag != new_tag);
     }
     for tag in &old_tags {
-        work.change(|| run.cloud.delete_tag(tag)).await?;
+        work.change(|permit| permit.delete_tag(tag)).await?;
     }
 
     if let Some(TemporaryLimits { until, min, max, .. }) = limits {

@@ -4,7 +4,7 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{Run, records};
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
-use crate::io::cloud::{ApiRequest, Cloud};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Observation, Pause, SettingTerms, Task};
 use crate::model::policy::{Refusal, Warnings};
 
@@ -86,7 +86,7 @@ pub async fn execute(
     }
     let old_tags = replaced_pause_tags(pause, &observation, prefix);
     for tag in &old_tags {
-        work.change(|| run.cloud.delete_tag(tag)).await?;
+        work.change(|permit| permit.delete_tag(tag)).await?;
     }
 
     if let Some(Pause { until }) = pause {

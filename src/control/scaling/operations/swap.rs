@@ -22,7 +22,6 @@ use crate::control::scaling::droplet::{TaggedClone, creation, join};
 use crate::control::scaling::plan::PlannedDroplet;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Leftover, Run};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{Droplet, DropletId, DropletStatus, Membership, Observation, Stage};
 use crate::model::release::Rollout;
 

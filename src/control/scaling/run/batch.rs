@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{DropletWork, Pace, Run};
 use crate::control::scaling::Phase;
-use crate::io::cloud::{Cloud, Usage};
+use crate::io::cloud::Usage;
 use crate::model::cluster::{Observation, ReleaseState};
 
 /// An operation on more than this number of clones counts as a batch.

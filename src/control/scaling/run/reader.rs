@@ -10,7 +10,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{DropletWork, Reads, RetryPause, batch, locked};
-use crate::control::observe::health::{self, HealthChecks};
+use crate::control::observe::health::HealthChecks;
 use crate::control::observe::{Observer, ReadError};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{OperationState, Reading, ResponseWatch};
@@ -198,7 +198,7 @@ pub async fn read_health(
     known: &[&Droplet],
     max_age: Duration,
 ) -> Result<Arc<HealthChecks>, CloudError> {
-    let request = health::request(&*work.run.cloud, balancer, known, &work.run.spec.timing);
+    let request = work.run.cloud.health_checks(balancer, known, &work.run.spec.timing);
     if !batch::is_in_batch(work.run) {
         return Ok(Arc::new(request.await?));
     }
@@ -228,7 +228,7 @@ pub(super) async fn is_listed(work: &DropletWork<'_>, id: DropletId, max_age: Du
     let mut cache = work.run.reader.droplet_list.lock().await;
     if cache.as_ref().is_none_or(|list| list.requested_at.elapsed() >= max_age) {
         let requested_at = Instant::now();
-        let clones = work.run.cloud.client().droplets(&work.run.spec.ownership_tag()).await;
+        let clones = work.run.cloud.droplets_once(&work.run.spec.ownership_tag()).await;
         let ids = clones.ok().map(|clones| clones.iter().map(|clone| clone.id).collect());
         *cache = Some(SharedList { requested_at, ids });
     }

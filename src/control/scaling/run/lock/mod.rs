@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `lease` | one lock as a tag: how it is acquired, renewed and released |
 //! | `start` | how an operation takes its lock, and plans again |
+//! | `permit` | the check before each write |
 //! | `wait` | the waits for a droplet, and what happens to the lock meanwhile |
 //! | `open` | an open lock, beside which urgent work may run |
 //! | `preemption` | an operation that ends early because others need the lock |
@@ -11,6 +12,7 @@
 
 mod lease;
 mod open;
+mod permit;
 mod preemption;
 mod reservation;
 mod start;
@@ -27,6 +29,7 @@ use self::lease::RETRY_AFTER;
 pub(crate) use self::lease::{Lease, USABLE_FOR};
 use self::open::OpenLock;
 pub use self::open::opening_in_waits;
+pub use self::permit::Permit;
 use self::preemption::Preemption;
 pub(crate) use self::preemption::UrgentChange;
 pub use self::preemption::giving_way;
@@ -39,7 +42,8 @@ use crate::io::cloud::ConsistentCloud;
 use crate::model::cluster::{DropletId, FailureClass, Reservation};
 
 pub struct ClusterLock {
-    /// Writes locks and reservations, also while the lock is open or given up.
+    /// The client that can write. This module uses it for locks and reservations, and lends it to
+    /// steps as a [`Permit`].
     cloud: Arc<ConsistentCloud>,
     /// Set once the operation has something to change.
     first: OnceLock<Lease>,
@@ -100,7 +104,7 @@ impl ClusterLock {
     }
 
     /// Fails while the lock is open or given up, because another operation may be running then.
-    pub(super) fn require_closed(&self) -> Result<(), OperationError> {
+    fn require_closed(&self) -> Result<(), OperationError> {
         if self.is_given_up() {
             let text = "internal error: a change was stopped, because the cluster is not locked";
             return Err(OperationError::failed(FailureClass::Changed, text));
@@ -192,7 +196,7 @@ async fn are_new_droplets_visible(run: &Run) -> bool {
         return true;
     }
 
-    let request = run.cloud.client().droplets(&run.spec.tag);
+    let request = run.cloud.droplets_once(&run.spec.tag);
     let Ok(Ok(listed)) = timeout(run.spec.timing.attach, request).await else { return false };
     created.iter().all(|id| listed.iter().any(|droplet| droplet.id == *id))
 }

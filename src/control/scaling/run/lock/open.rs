@@ -134,7 +134,7 @@ impl DropletWork<'_> {
 
         while Instant::now() < deadline {
             // This read only saves futile attempts, so it need not wait for our own writes to show.
-            let base = self.read(|| run.cloud.client().droplet(second.base)).await?;
+            let base = self.read(|| run.cloud.droplet_once(second.base)).await?;
             let tags = base.map_or_default(|base| base.tags);
             if let Some(rival) = second.find_rival(&tags) {
                 let place = rival.host.map_or_default(|host| format!(" on {host}"));
@@ -190,7 +190,7 @@ fn shows_take_out(run: &Run, base_tags: &[String]) -> bool {
 /// `detach` undoes what this operation has written about a rolling droplet. Reads would take that
 /// for a late response, and keep the cluster locked for up to a minute.
 async fn forget_undone_writes(run: &Run, second: &Lease) {
-    let Ok(listed) = run.cloud.client().droplets(&run.spec.tag).await else { return };
+    let Ok(listed) = run.cloud.droplets_once(&run.spec.tag).await else { return };
     let tags = listed.iter().flat_map(|droplet| &droplet.tags);
     let mut locks = tags.filter_map(|tag| Lock::parse(&run.spec.clone_prefix, tag));
     if !locks.any(|shown| second.is_shown_by(&shown)) {

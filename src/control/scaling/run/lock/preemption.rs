@@ -31,7 +31,6 @@ use super::lease::Lease;
 use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::run::{DropletWork, Run, locked};
 use crate::control::scaling::{Kind, Origin};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
@@ -218,7 +217,7 @@ async fn waits_elsewhere(run: &Run, needed: Urgency) -> bool {
     if run.cloud.usage().is_running_short() {
         return false;
     }
-    let Ok(base) = run.cloud.client().droplet(base).await else { return false };
+    let Ok(base) = run.cloud.droplet_once(base).await else { return false };
     find_waiting_person(run, &base.tags).is_some_and(|person| person.urgency >= needed)
 }
 

@@ -11,7 +11,6 @@ use super::preemption;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{BackoffScope, Run, records};
 use crate::control::scaling::{Phase, Plan};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{
     DropletId, Lock, Observation, Pause, Role, TemporaryLimits, Work, elapsed, legacy,
 };

@@ -165,7 +165,7 @@ impl Watch<'_> {
     /// nothing about the droplet, so the wait goes on while the API fails.
     async fn check(&mut self) -> Result<(), OperationError> {
         let Self { work, droplet, .. } = *self;
-        match work.run.cloud.client().droplet(droplet).await {
+        match work.run.cloud.droplet_once(droplet).await {
             Err(error) if error.is_not_found() => {}
             Err(_) => return Ok(()),
             Ok(_) => {

@@ -2,7 +2,6 @@
 
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{Run, lock};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::Marker;
 use crate::model::policy::Refusal;
 

@@ -91,10 +91,12 @@ pub async fn delete_unused(run: &Run) {
     }
     let prefix = &run.spec.clone_prefix;
     if let Some(cooldown) = run.records.cooldown_tag.get() {
-        run.attempt(run.cloud.delete_tag(&cooldown.tag(prefix))).await;
+        let tag = cooldown.tag(prefix);
+        run.attempt(|permit| permit.delete_tag(&tag)).await;
     }
     if let Some(record) = run.records.scaling_record.get() {
-        run.attempt(run.cloud.delete_tag(&record.tag(prefix))).await;
+        let tag = record.tag(prefix);
+        run.attempt(|permit| permit.delete_tag(&tag)).await;
     }
 }
 

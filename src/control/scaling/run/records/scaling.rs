@@ -10,7 +10,6 @@ use crate::control::scaling::plan::PlannedDroplet;
 use crate::control::scaling::result::DropletResult;
 use crate::control::scaling::run::{Run, locked};
 use crate::control::scaling::{CloneProgress, Outcome, Phase, Plan};
-use crate::io::cloud::Cloud;
 use crate::model::cluster::{DropletId, Nonce, Observation, Task, WorkEnd, WorkRecord, WorkResult};
 
 /// What an operation needs to know for these records.
