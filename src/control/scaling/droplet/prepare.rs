@@ -8,7 +8,7 @@
 //!    the latest when an operation has the lock (`run::start`). Machines without the setting, and
 //!    versions that cannot read the tag, then change nothing (`observe::resources::preparation`).
 //! 2. **`dropscale:unprepared` on the clone** is part of the request that creates it
-//!    (`up::first_tags`), so no crash can leave a new clone without it. `attach` refuses such a
+//!    (`new_clone::first_tags`), so no crash can leave a new clone without it. `attach` refuses such a
 //!    clone, and `recover` runs the hook again. If a person has put the clone behind the load
 //!    balancer meanwhile, `recover` only removes the tag.
 //! 3. **`dropscale-preparing:<time>:<nonce>` on a queue worker** is written before each run over

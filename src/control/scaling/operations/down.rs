@@ -297,29 +297,14 @@ pub fn marked_removal_requests(
     requests
 }
 
-/// A clone that waits for its turn to be removed.
-pub enum Departure<'a> {
-    /// A new removal. Its tag is dated on its turn, because the date marks the start of draining.
-    Planned(&'a PlannedDroplet, &'a Observation),
-    /// A removal that an earlier operation has started, so the clone already has its tag.
-    Resumed(TaggedClone),
-}
-
-impl Departure<'_> {
-    fn into_tagged(self, work: &DropletWork<'_>) -> TaggedClone {
-        match self {
-            Self::Planned(clone, observation) => TaggedClone::leaving(work, clone, observation),
-            Self::Resumed(clone) => clone,
-        }
-    }
-}
-
+/// Locks the cluster, starts the cooldown, and removes the planned clones.
 pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     let (observation, planned) = lock::acquire(run).await?;
     check_reservation(run, &observation)?;
     records::start_cooldown(run).await?;
-    // If this fails, only `history` is incomplete.
+
     let record = records::scaling_tag(run, &observation, &planned);
+    // If this fails, only `history` is incomplete.
     run.attempt(|permit| permit.create_tag(&record)).await;
 
     let planned = resize::commit_to(run, planned, &observation)?;
@@ -330,6 +315,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
         }
     }
     Box::pin(records::write_removal(run, clones)).await;
+
     let work = run.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
     let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
     let removals = work.into_iter().zip(departures).collect();
@@ -356,6 +342,23 @@ fn check_reservation(run: &Run, observation: &Observation) -> Result<(), Operati
         return Err(OperationError::Outdated(why));
     }
     Ok(())
+}
+
+/// A clone that waits for its turn to be removed.
+pub enum Departure<'a> {
+    /// A new removal. Its tag is dated on its turn, because the date marks the start of draining.
+    Planned(&'a PlannedDroplet, &'a Observation),
+    /// A removal that an earlier operation has started, so the clone already has its tag.
+    Resumed(TaggedClone),
+}
+
+impl Departure<'_> {
+    fn into_tagged(self, work: &DropletWork<'_>) -> TaggedClone {
+        match self {
+            Self::Planned(clone, observation) => TaggedClone::leaving(work, clone, observation),
+            Self::Resumed(clone) => clone,
+        }
+    }
 }
 
 /// Removes clones. They leave the load balancer one after another, until one fails for a reason

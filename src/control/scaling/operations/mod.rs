@@ -9,6 +9,7 @@ mod down;
 mod forget;
 mod limit;
 mod more_clones;
+mod new_clone;
 mod pause;
 mod power_on;
 mod reboot;
@@ -20,10 +21,10 @@ mod swap;
 mod up;
 
 pub use down::removal_requests;
+pub use new_clone::{first_tags, new_droplet};
 pub use recover::has_unfinished;
 pub(crate) use retry::{Retry, Wish};
 pub use roll::RollingTask;
-pub use up::{first_tags, new_droplet};
 
 use std::collections::BTreeSet;
 
