@@ -1,4 +1,5 @@
-//! Gives one result to work that several operations have shared, possibly on several machines.
+//! Merges the progress of an operation with that of the later ones that have finished its work,
+//! possibly on other machines, so that a person sees one result.
 
 use std::collections::BTreeMap;
 

@@ -114,7 +114,7 @@ fn is_failure_needed(
 }
 
 fn expired_presences(observation: &Observation, prefix: &str) -> Vec<String> {
-    // The newest presence stays, because it says who scaled the cluster last.
+    // The newest tag stays, because it says who scaled the cluster last.
     let Some((_newest, earlier)) = observation.presences.split_last() else { return Vec::new() };
     earlier
         .iter()

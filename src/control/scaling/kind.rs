@@ -64,7 +64,7 @@ pub struct Words {
 }
 
 impl Kind {
-    /// The kinds that have a key of their own.
+    /// The kinds that are not a part of another one, and so have a [`Self::key`] of their own.
     const WHOLE: [Self; 15] = [
         Self::Up,
         Self::Down,
@@ -167,7 +167,7 @@ impl Kind {
             Self::Down | Self::StartDraining | Self::Deletion | Self::Detach | Self::RollBack => {
                 ScalingAction::Down
             }
-            // Before `RemoveIdle`, `StartDraining` has changed the number of droplets that serve.
+            // `RemoveIdle` only deletes queue workers that stopped serving at `StartDraining`.
             Self::RemoveIdle
             | Self::Replacement
             | Self::Recover
@@ -230,8 +230,8 @@ impl Kind {
         }
     }
 
-    /// Returns false if the name is a phrase, such as `Putting a droplet back`. A noun for that
-    /// action would need another verb than the one that all other texts use.
+    /// Returns false if the name is a phrase, such as `Putting a droplet back`. Such kinds have no
+    /// noun, because "put back" and "take out" do not form one.
     pub(crate) fn is_named_by_noun(self) -> bool {
         self.words().name != self.words().activity
     }

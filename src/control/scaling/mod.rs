@@ -1,15 +1,22 @@
-//! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline
-//! and can be undone. It is recorded as a tag before it starts, so that dropscale can finish it
-//! from any machine. An addition can also end early because a person needs the lock, which `run::preemption`
-//! explains.
+//! Adds and removes clones, and finishes operations that were interrupted. Each step has a
+//! deadline, and is recorded as a tag before it starts, so that dropscale can finish it from any
+//! machine. An addition can also end early because a person needs the lock, which
+//! `run::lock::preemption` explains.
 //!
-//! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind,
-//! which plans it and composes it of the steps in `droplet`. `scaler` runs it from start to end,
-//! and `run` has what every running operation needs: the lock, and retried requests. `progress` is
-//! what is reported meanwhile, and `result` sums up the results. `backoff` delays the next attempt
-//! after a failure. `response_watch` notices a droplet that passes its health check but fails requests.
-//! `adopt` takes over droplets that dropscale did not create. `firewalls` extends the base droplet's
-//! firewalls to clones.
+//! To follow an operation, start at `execute` in its file, such as `operations::down`.
+//!
+//! | module | has |
+//! |---|---|
+//! | `operation` | an [`Operation`]: what is wanted, by whom and why |
+//! | `operations` | a file for each kind, with its `plan` and its `execute` |
+//! | `droplet` | the steps on one droplet, of which operations are composed |
+//! | `scaler` | what happens before and after every operation |
+//! | `run` | the state of a running operation: its lock, its reads and its records |
+//! | `progress`, `result` | what is reported during an operation, and at its end |
+//! | `backoff` | the delay before the next attempt after a failure |
+//! | `response_watch` | the test for a droplet that passes its health check but fails requests |
+//! | `adopt` | how a droplet that dropscale did not create becomes a clone |
+//! | `firewalls` | how the base droplet's firewalls are extended to clones |
 
 mod adopt;
 mod backoff;

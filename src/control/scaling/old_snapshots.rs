@@ -166,7 +166,8 @@ impl Deletion<'_> {
 
     async fn forget(&mut self, snapshot: UnneededSnapshot) {
         let run = self.work.run;
-        // The process may not live to report the result of the release.
+        // Log each deletion at once, because the process may be killed before it reports the result
+        // of the release.
         let text =
             format!("deleted the snapshot {} (ID {})", snapshot.image.name, snapshot.image.id);
         tracing::info!(cluster = run.spec.name, "{text}");

@@ -10,7 +10,7 @@ use crate::model::cluster::{
 use crate::model::policy::Refusal;
 use crate::model::release::Rollout;
 
-/// How many releases the cluster's history has.
+/// How many releases the cluster's history keeps.
 const KEPT_RECORDS: usize = 20;
 
 struct AccountTag {
@@ -238,8 +238,8 @@ fn is_approval(tag: &str, observation: &Observation, prefix: &str) -> bool {
     }
 }
 
-/// Returns true for the proof of a snapshot that is gone. A list that has a later snapshot cannot
-/// be too old to show it.
+/// Returns true for the proof of a snapshot that is gone. The list could be stale, so the snapshot
+/// only counts as gone if the list has a later one.
 fn is_obsolete_proof(tag: &str, observation: &Observation, prefix: &str) -> bool {
     SnapshotProof::parse(prefix, tag).is_some_and(|proof| {
         observation.image(proof.image).is_none()
@@ -247,7 +247,8 @@ fn is_obsolete_proof(tag: &str, observation: &Observation, prefix: &str) -> bool
     })
 }
 
-/// Deletes the tags that pair a new droplet with an old one, if `is_wanted` accepts the two.
+/// Deletes the tags that pair a new droplet with the one that it replaces, if `is_wanted` accepts
+/// the two, in that order.
 pub async fn unpair(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -265,8 +266,8 @@ pub async fn unpair(
     Ok(())
 }
 
-/// Deletes what an interrupted step has written for a release that never counted. Returns the other
-/// tags of the cluster's droplets, and those that no droplet has.
+/// Deletes what an interrupted step has written for a release that never came into force. Returns
+/// the other tags of the cluster's droplets, and those that no droplet has.
 async fn delete_abandoned(
     work: &DropletWork<'_>,
     observation: &Observation,

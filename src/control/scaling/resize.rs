@@ -27,8 +27,8 @@ impl Resize {
         matches!(self.change, Change::Up(_))
     }
 
-    /// Returns what is left to do in this cluster. That leads to the confirmed number, and is never
-    /// more than the confirmed change.
+    /// Returns the change that leads from the current cluster to the confirmed number. Fails if
+    /// that would be more than the person has confirmed.
     fn remaining_change(&self, observation: &Observation) -> Result<Change, Outdated> {
         let size = observation.count_planned();
         match &self.change {

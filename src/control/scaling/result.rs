@@ -27,8 +27,8 @@ pub(super) fn how_to_put_back() -> Advice {
     )
 }
 
-/// Tells the user what is open after an operation that was interrupted while it only waited for a
-/// health result.
+/// Tells the user what is still unknown after an operation that was interrupted while it only
+/// waited for a health result.
 pub(crate) fn how_to_check() -> Advice {
     advise!(
         "The change was made, but it is not known whether the droplet works. To find out, run {}",
@@ -185,7 +185,7 @@ impl From<ReadError> for OperationError {
     }
 }
 
-/// What an operation achieved on a droplet. The kinds of operations have the words for it.
+/// The words for what an operation has achieved on a droplet, such as "was removed".
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ResultText {
     /// The text after the name of one droplet, and after several names.
@@ -224,7 +224,7 @@ pub(super) struct Done {
     what: ResultText,
     /// The droplet's version, in a release.
     version: Option<String>,
-    /// Set if there is more to say than for the other droplets.
+    /// A remark about this droplet alone, which gives it a clause of its own in the summary.
     remark: Option<Advice>,
 }
 
@@ -293,8 +293,8 @@ pub struct OperationEnd {
 }
 
 impl OperationEnd {
-    /// Turns an interrupted check into a failure. The history says what was done, but a script
-    /// must not take that for a droplet that works.
+    /// Turns an interrupted check into a failure. The history reports the change as done, but a
+    /// script must not conclude that the droplet works.
     pub(crate) fn require_checks(&mut self) {
         if self.state.is_unchecked()
             && let Some(interruption) = self.errors.first()

@@ -1,6 +1,6 @@
 //! The removals that a person can still take back. The control loop shares them with its running
-//! operation. Nothing of this is in the cloud: a clone keeps its draining tag until it is back, so
-//! that any version finishes the removal after a kill.
+//! operation. They are only kept in memory. A clone keeps its draining tag until it is back, so if
+//! the process is killed before that, a recovery finishes the removal.
 
 use std::collections::BTreeMap;
 

@@ -6,14 +6,14 @@ use super::run::lock::UrgentChange;
 use super::{ReversibleRemovals, WaitingResize};
 use crate::model::cluster::SeriesPosition;
 
-/// The default lets an operation run without any influence.
+/// Lets the caller change, cancel or preempt a running operation. With the default, nothing does.
 #[derive(Clone, Default)]
 pub struct Steering {
     pub(crate) resize: WaitingResize,
     pub(crate) reversible: ReversibleRemovals,
     pub(crate) urgent: UrgentChange,
-    /// Cancelled when the operation releases the lock before its end, or opens it and needs no more
-    /// steering. The caller may wait for that.
+    /// Cancelled once the caller may start other work, because the operation has released its lock
+    /// early, or has opened it and can no longer be changed.
     pub(crate) unlocked: CancellationToken,
     /// The place of the operation in its series.
     pub(crate) position: Option<SeriesPosition>,
@@ -26,7 +26,8 @@ impl Steering {
         Self { resize: resize.clone(), ..Self::default() }
     }
 
-    /// Keeps what waits for any operation, and drops what belongs to the last one.
+    /// Returns a copy that keeps the waiting resize and urgent change, and resets what belongs to
+    /// the previous operation.
     pub(crate) fn for_next_operation(&self) -> Self {
         Self { urgent: self.urgent.clone(), ..Self::with_resize(&self.resize) }
     }

@@ -96,7 +96,7 @@ impl OperationState {
         steps
     }
 
-    /// Like [`Phase::words`], but the phase that is the purpose of an operation has its verb.
+    /// Like [`Phase::words`], but the main phase of an operation uses that operation's verb.
     fn words_of(&self, phase: Phase) -> Option<(&'static str, &'static str)> {
         match (self.kind, phase) {
             (Kind::Attach, Phase::Attach) => Some(("put back", "putting back")),

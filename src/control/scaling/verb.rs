@@ -9,7 +9,8 @@ impl Kind {
         Some(self.task()?.verb())
     }
 
-    /// Returns what such an operation does to each of its droplets, if that is always the same.
+    /// Returns what this kind of operation does to each of its droplets, if that is always the
+    /// same.
     pub(crate) fn task(self) -> Option<Task> {
         Some(match self.whole() {
             Self::Up => Task::Add,

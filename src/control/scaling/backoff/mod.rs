@@ -35,8 +35,9 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
     BaseTags::read(run, base).await.apply(ending).await;
 }
 
-/// Returns the droplet that stores the delays. Most operations write nothing before they have the lock. But
-/// an automatic removal needs the health checks to get that far, and would be repeated at once without them.
+/// Returns the droplet that stores the delays. An operation that fails before it has the lock
+/// usually stores none. An automatic removal does, because it fails that early while the health
+/// checks cannot be read, and would be repeated at once.
 async fn find_base(run: &Run) -> Option<DropletId> {
     let is_automatic_removal =
         matches!(run.operation.change, Change::Down(_)) && !run.options.is_confirmed;
@@ -59,8 +60,9 @@ fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
     attempts.map(|attempt| FailedWork { index: 0, attempt, is_addition }).collect()
 }
 
-/// Returns the attempt that has left droplets unfinished, if these are set aside now. An addition
-/// that the API has interrupted gets one recovery first, because its clone may be about to serve.
+/// Returns the failed attempt with the droplets that it has left unfinished, and that are set aside
+/// from now on. An addition that the API has interrupted gets one recovery first, because its clone
+/// may be about to serve.
 async fn find_stuck(
     run: &Run,
     results: &[DropletResult],
@@ -205,7 +207,8 @@ fn effect_on_release(run: &Run, results: &[DropletResult]) -> Option<Effect<Fail
 
     let class = results.iter().find_map(|result| match result {
         Err(OperationError::Failed { class, .. }) => Some(*class),
-        // A release may choose the same step again, which must not be refused in silence for ever.
+        // Count this refusal as a failure, or the release would choose the same step forever
+        // without saying why.
         Err(OperationError::Refused(Refusal::NotRemovable { .. })) => Some(FailureClass::Changed),
         _ => None,
     });

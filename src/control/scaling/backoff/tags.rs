@@ -7,7 +7,7 @@ use super::{Effect, Ending};
 use crate::control::scaling::run::Run;
 use crate::model::cluster::{Backoff, DropletId, FailedAttempt, FailureClass, FailureRecord, Work};
 
-/// The tags of the base droplet, with those that are only in memory.
+/// The tags of the base droplet, including those that could not be written and are only in memory.
 pub(super) struct BaseTags<'a> {
     run: &'a Run,
     base: DropletId,

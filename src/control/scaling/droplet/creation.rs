@@ -126,7 +126,8 @@ pub async fn boot(
             let text = format!("{name} was not active within {limit}");
             Err(OperationError::timed_out(FailureClass::Boot, text, "boot"))
         }
-        // The droplet may still appear. A failure of the API keeps its pending tag.
+        // The droplet may still appear. Report a failure of the API, because the pending tag then
+        // stays.
         BootState::NeverSeen => {
             let text = format!("{name} was requested, but could not be found within {limit}");
             Err(OperationError::failed(FailureClass::Api, text))

@@ -45,8 +45,8 @@ fn may_have_jobs(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     has_run && !droplet.is_reported_idle(work.run.cloud.clock().now())
 }
 
-/// Returns true if the drain command has to report this droplet idle first. Without one, only a
-/// person can have asked for its removal.
+/// Returns true if `clone.drain` has to report this droplet idle before its removal. Without that
+/// hook, only a person can have asked for the removal, which then need not wait.
 fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
 }
@@ -80,8 +80,8 @@ pub async fn require_idle(
     Ok(())
 }
 
-/// Reads a finishing clone again after its actions, which can take long. Refuses if a person has
-/// kept it meanwhile.
+/// Returns true if a finishing clone was powered on while its actions were read, which can take
+/// long. Refuses if a person has protected it meanwhile.
 async fn has_booted_meanwhile(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -127,7 +127,8 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
     let is_marked = droplet.finishing().is_some();
     if !is_marked && let Err(refusal) = clone.require_removable(work.run, &droplet) {
         if options.is_resumed {
-            // The next step refuses as well, and takes the draining tag away.
+            // Let the removal continue, because its next step also refuses, and then removes the
+            // draining tag.
             return Ok(None);
         }
         return Err(refusal.into());
@@ -264,7 +265,7 @@ async fn drain_despite_one_fault(
         answer => return answer,
     };
     match drain(hooks, reloaded, spec, droplet, now).await {
-        // The first fault says more than the pause that follows it.
+        // Logins are only paused because of the first fault, so report that fault.
         Err(HookError::LoginPaused(_)) => Err(connection_fault),
         answer => answer,
     }
@@ -296,8 +297,8 @@ async fn drain(
     hooks.run_for(CloneCall::drain(command, droplet, limit)).await.result
 }
 
-/// Asks the droplet whether `clone.prepare` is running. If the question cannot be run, that only
-/// counts as an error until the hook's timeout has long passed.
+/// Asks the droplet whether `clone.prepare` is running. If this machine cannot ask, that is an
+/// error, unless the hook's timeout has long passed.
 async fn may_be_preparing(
     hooks: &dyn Hooks,
     timeout: Duration,
@@ -346,7 +347,8 @@ async fn report_idle(
     spec: &ClusterSpec,
     asked: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
-    // A restart during the next request must count as later than the report.
+    // Take the time now, so that a restart during the following requests counts as later than the
+    // report.
     let answered_at = cloud.clock().now();
 
     // Read the droplet again, because the drain command may have run for hours.

@@ -4,8 +4,9 @@
 //! interrupted, the draining tag leads to the clone.
 //!
 //! While most droplets fail the health check, automatic removals stop. Three kinds of clones still
-//! leave: a trial that never passed the check, those that a release has replaced or no longer
-//! needs, and, during a rollback, those of the bad version if most other droplets are healthy.
+//! leave: one that was only added to test the check and never passed it, those that a release has
+//! replaced or no longer needs, and, during a rollback, those of the bad version if most other
+//! droplets are healthy.
 
 use std::sync::OnceLock;
 
@@ -39,8 +40,8 @@ pub struct RemovalOptions {
     /// True if an earlier operation has marked the clone. It may also have detached it, or shut it
     /// down.
     pub is_resumed: bool,
-    /// Which clones may be outside the load balancer already. Others were taken out by someone who
-    /// may want to keep them.
+    /// Which clones may be removed although they are already outside the load balancer. Any other
+    /// clone stays, because whoever detached it may want to keep it.
     pub detached: DetachedClones,
     /// Allows the removal even when most droplets are unhealthy.
     pub despite_mass_failure: bool,
@@ -124,7 +125,7 @@ pub struct Removal<'a> {
     pub must_reattach_on_cancel: bool,
     /// Why the cluster needs another clone of the same scale-down, once that has turned out.
     needs_clones: Option<&'a OnceLock<Refusal>>,
-    /// What the result says besides the removal.
+    /// Remarks for the result, such as a shutdown that was cut short.
     remarks: Vec<String>,
 }
 
@@ -269,8 +270,8 @@ impl<'a> Removal<'a> {
         Ok(Done::new(&clone.name, KEPT).and(Some(why.to_owned())))
     }
 
-    /// Cancels the removal. If an earlier operation planned it, keeping a needed clone is a
-    /// success.
+    /// Cancels the removal. A recovery that keeps a needed clone reports a success, because that
+    /// also resolves the unfinished removal.
     async fn keep_clone(&self, cause: OperationError) -> DropletResult {
         let stop = self.cancel(cause).await;
         if self.options.is_resumed
@@ -352,9 +353,9 @@ impl<'a> Removal<'a> {
         }
     }
 
-    /// Ends the removal early and returns the reason with what remains. A clone that was changed
-    /// manually is left as it is; any other gets work again. If that fails it keeps its draining
-    /// tag.
+    /// Ends the removal early, and returns `stop` with a sentence about the state of the clone. A
+    /// clone that was changed manually is left as it is; any other gets work again. If that fails
+    /// it keeps its draining tag.
     async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
         if let Err(lock_lost) = work.run.lock.check().await {

@@ -93,8 +93,8 @@ impl Removal<'_> {
         Ok(())
     }
 
-    /// Refuses if no droplet is serving any more, and this clone, which an earlier operation has
-    /// detached, could still serve.
+    /// Refuses to remove a clone that an earlier operation has detached, if no droplet serves any
+    /// more and this one still could.
     pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), OperationError> {
         if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
             return Ok(());

@@ -20,7 +20,8 @@ pub struct TaggedClone {
     pub tag: String,
     /// The time in the tag.
     pub since: Timestamp,
-    /// True if the clone may lack the cluster's tag, since some clones are detached by losing it.
+    /// True if the clone is still ours without the cluster's tag. If the load balancer selects by
+    /// that tag, detaching a clone removes it.
     pub may_lack_cluster_tag: bool,
 }
 
@@ -44,7 +45,8 @@ impl TaggedClone {
         }
     }
 
-    /// Returns true if an operation has ended while DigitalOcean was still creating the clone.
+    /// Returns true if an earlier operation has ended while DigitalOcean was still creating the
+    /// clone.
     pub fn was_left_to_cloud(&self) -> bool {
         OperationTag::parse_adding(&self.tag).is_some()
     }

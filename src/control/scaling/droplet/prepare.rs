@@ -5,7 +5,7 @@
 //!
 //! 1. **`dropscale:prepare:<prefix>:<seconds>` on the base droplet** says that clones need the hook.
 //!    A machine with the setting writes it when it starts autoscaling (`demand_preparation`), or at
-//!    the latest when an operation has the lock (`run::start`). Machines without the setting, and
+//!    the latest when an operation has the lock (`lock::acquire`). Machines without the setting, and
 //!    versions that cannot read the tag, then change nothing (`observe::resources::preparation`).
 //! 2. **`dropscale:unprepared` on the clone** is part of the request that creates it
 //!    (`new_clone::first_tags`), so no crash can leave a new clone without it. `attach` refuses such a
@@ -60,8 +60,8 @@ pub async fn prepare(
     let Some(preparation) = &work.run.preparation() else {
         return Err(failed(droplet, "`clone.prepare` is not set on this machine"));
     };
-    // The pending tag is the same for every machine that continues this addition, unless that has
-    // stepped aside.
+    // The pending tag identifies the hook's runs, because it is the same for every machine that
+    // continues this addition. Only a clone that was handed over gets a new one.
     let addition = OperationTag::parse_pending(&clone.tag)
         .unwrap_or_else(|| work.run.operation_tag(work.index));
     let preparing = Preparing { work, droplet, preparation, addition };
@@ -276,8 +276,8 @@ fn has_similar_time(preparation_tag: &str, time: Duration) -> bool {
     stored.abs_diff(time) <= tolerance
 }
 
-/// Stores how long the preparation has taken, for the plans and forecasts of all machines. A
-/// similar time is not replaced.
+/// Stores how long the preparation has taken, for the plans and forecasts of all machines. If the
+/// stored time is similar, it stays.
 pub async fn store_preparation_time(run: &Run) {
     let Some(longest) = run.shared.longest_preparation() else { return };
     let Some(base_id) = run.lock.base() else { return };

@@ -1,5 +1,6 @@
-//! Lets a command fail if server errors rise with the droplets that it has put back. A key does not
-//! wait for that, because the interface shows the errors anyway.
+//! Lets a command fail if server errors rise with the droplets that it has put back. An operation
+//! that was started in the interface does not wait for that, because the screen shows the errors
+//! anyway.
 
 use tokio::time::timeout;
 
@@ -9,8 +10,8 @@ use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::control::scaling::{Origin, Phase};
 use crate::model::cluster::{DropletId, FailureClass, Observation};
 
-/// Watches the responses for all droplets of the operation, and shows that as the progress of this
-/// one. Returns a remark if the errors are unknown.
+/// Watches the responses for all droplets of the operation, and shows the wait in the progress of
+/// this droplet. Returns a remark if the errors are unknown.
 pub async fn watch_responses(
     work: &DropletWork<'_>,
     droplet: DropletId,

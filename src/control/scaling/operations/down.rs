@@ -82,7 +82,7 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     })
 }
 
-/// Returns true if only the clone that has tried the health check is selected.
+/// Returns true if the only selected clone was added to test the health check, and has failed it.
 fn ends_trial(selection: &Selection, context: &PlanContext<'_>) -> bool {
     let Selection::Droplets(ids) = selection else { return false };
     let [id] = ids[..] else { return false };
@@ -275,7 +275,7 @@ fn removal_tags(intake: Intake<'_>) -> &'static [&'static str] {
     }
 }
 
-/// The requests that remove a clone which has the tags for that.
+/// The requests that remove a clone that already has its draining tag.
 pub fn marked_removal_requests(
     id: impl Display + Serialize + Copy,
     intake: Intake<'_>,
@@ -323,7 +323,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     let mut results = if run.options.is_confirmed {
         remove_all(run, removals, RemovalOptions::CONFIRMED, Duration::MAX).await
     } else {
-        // After the cooldown autoscaling decides again, since the load may have risen.
+        // No removal starts after the cooldown, because the load may have risen by then.
         remove_all(run, removals, RemovalOptions::AUTOMATIC, run.policy.scaling_interval).await
     };
     if let Some(limit) = planned.limit {
@@ -346,7 +346,8 @@ fn check_reservation(run: &Run, observation: &Observation) -> Result<(), Operati
 
 /// A clone that waits for its turn to be removed.
 pub enum Departure<'a> {
-    /// A new removal. Its tag is dated on its turn, because the date marks the start of draining.
+    /// A new removal. Its tag is only built when its turn comes, because the time in the tag is the
+    /// start of draining.
     Planned(&'a PlannedDroplet, &'a Observation),
     /// A removal that an earlier operation has started, so the clone already has its tag.
     Resumed(TaggedClone),

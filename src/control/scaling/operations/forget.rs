@@ -1,4 +1,5 @@
-//! Erases the learned limit on every machine. Like learning it, this needs no lock.
+//! Erases the learned limit on every machine. This needs no lock, just as writing that limit needs
+//! none.
 
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};

@@ -1,6 +1,6 @@
-//! The kinds of operations, one file for each: its plan with the price, and the steps of `droplet`
-//! that it is composed of. A new kind is a file here, a variant of [`Change`], its words in `kind`,
-//! and a key or a command that requests it.
+//! The kinds of operations. Each is a file with a `plan`, which changes nothing and names the
+//! price, and an `execute`, which calls the steps in `droplet`. A new kind also needs a variant of
+//! [`Change`], its words in `kind`, and a key or a command that requests it.
 
 mod attach;
 pub(super) mod deploy;
@@ -56,11 +56,12 @@ pub enum Change {
     Detach(DropletId),
     /// Puts a droplet back behind the load balancer.
     Attach(DropletId),
-    /// Puts all clones back that no person has taken out.
+    /// Puts back all clones that are outside the load balancer, unless a person has detached them.
     AttachAll,
     PowerOn(DropletId),
     Reboot(DropletId, RebootMethod),
-    /// Like `Reboot`, but others follow, so it fails unless the droplet proves to be healthy.
+    /// Like `Reboot`, but other droplets are rebooted next, so it fails unless the droplet proves
+    /// to be healthy.
     RebootInSeries(DropletId, RebootMethod),
     /// Starts a release, or rolls it back.
     Deploy(Deployment),
@@ -83,7 +84,8 @@ pub enum Selection {
     Count(usize),
     /// The clones with these IDs.
     Droplets(Vec<DropletId>),
-    /// The clones with these IDs, as far as they still serve unchecked or beyond the maximum.
+    /// The clones with these IDs, but only while they are still unchecked, or the cluster is still
+    /// above its maximum.
     Exceptions(Vec<DropletId>),
 }
 
@@ -282,7 +284,8 @@ pub fn change_to_count(
         return Some(Change::Up(wanted - counted.len()));
     }
 
-    // A removal would start with the unconfirmed clones, which this number needs.
+    // Remove nothing, because a removal would first take the unconfirmed clones, which are needed
+    // to reach `wanted`.
     if wanted > counted.serving.len() && observation.members.iter().any(Member::lacks_confirmation)
     {
         return None;

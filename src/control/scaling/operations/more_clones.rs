@@ -72,7 +72,8 @@ fn created_clones(run: &Run) -> Option<Vec<DropletId>> {
     Some(ids)
 }
 
-/// Takes an addition, unless the list still lacks a created clone or the person has changed it.
+/// Plans the further clones. Returns `None` if the list still lacks a clone that this operation has
+/// created, or if the person has changed the number meanwhile.
 async fn take_batch<'a>(
     run: &'a Run,
     resize: &Resize,

@@ -1,4 +1,5 @@
-//! Pauses autoscaling on every machine, or ends the pause. Like other limits, this needs no lock.
+//! Pauses autoscaling on every machine, or ends the pause. This needs no lock, so it also works
+//! while the cluster is being scaled.
 
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError};

@@ -1,8 +1,9 @@
 //! The step of a release that starts successors while other clones leave. As many successors as there
 //! is room for start at once, and each of the others as soon as a deletion has freed its place.
 //!
-//! In a rollback, the leaving clones can be additions that have had no request. DigitalOcean cannot
-//! delete those during their creation, so the step waits for that, but only while it has other work.
+//! In a rollback, the leaving clones can be new ones that have never served. DigitalOcean cannot
+//! delete those during their creation, so the step waits for that, but only while it has other
+//! work.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -33,13 +34,14 @@ const NOT_CREATED: ResultText = ResultText::unfinished([
 /// The results of some clones, with their positions in the operation.
 type Results = Vec<(usize, DropletResult)>;
 
-/// The successors have the first positions in the operation, and the leaving clones follow.
+/// One such step. The successors have the first positions in the operation, and the leaving clones
+/// follow.
 struct Swap<'a> {
     run: &'a Run,
     rollout: &'a Rollout<'a>,
     replaced: &'a [DropletId],
     leaving: Vec<PlannedDroplet>,
-    /// The places among the creations that DigitalOcean runs at once, which all successors share.
+    /// Limits the successors to as many creations as DigitalOcean runs at once.
     places: Semaphore,
 }
 
@@ -184,7 +186,7 @@ impl<'a> Swap<'a> {
     }
 
     /// Keeps a load balancer that selects by tag from sending requests to a clone when that boots.
-    /// Only a failure is a result.
+    /// Returns a result only if that fails, because the clone is removed later.
     async fn keep_outside(&self, index: usize, clone: &Droplet) -> Results {
         let work = self.work(index);
         work.enter(Phase::Mark);

@@ -29,9 +29,11 @@ use crate::model::release::verdict::CHECKS;
 pub(crate) enum Occasion {
     Series,
     Reboot,
-    /// `attach` or `power-on`, with which a person also answers an overload.
+    /// `attach` or `power-on`. People also use these against an overload, which then explains the
+    /// errors.
     Cure,
-    /// `up` or `scale`, which only report a rise, because the next addition may be its cure.
+    /// `up` or `scale`. These only report a rise in errors and do not fail, because the cluster may
+    /// just need more clones.
     Addition,
     Replacement,
     Rehearsal,
@@ -114,7 +116,8 @@ struct Wait {
     started_at: Instant,
     /// The sample that was the newest one at the first read.
     first_sample_at: Option<Timestamp>,
-    /// When the last read started. Its response can be held up, and then says nothing about that time.
+    /// When the last read started. Waits are measured up to this time, because a delayed response
+    /// says nothing about the time of its arrival.
     read_at: Instant,
     /// When the last new sample arrived.
     news_at: Instant,
@@ -200,7 +203,8 @@ impl ResponseWatch {
             return false;
         }
 
-        // A droplet that has left since its own step is no suspect, and may stay away.
+        // Stop watching a droplet that has left since its own step, because it cannot cause new
+        // errors.
         for earlier in &mut self.steps {
             earlier.droplets.retain(|droplet| Place::of(droplet, observation).is_behind_balancer());
         }
@@ -291,9 +295,11 @@ impl ResponseWatch {
         }
     }
 
-    /// Returns the watched droplets that no longer serve. The errors then fall even if they are broken.
+    /// Returns the watched droplets that no longer serve. Once they have left, the errors fall even
+    /// if these droplets were broken.
     fn departures<'a>(&'a self, observation: &'a Observation) -> impl Iterator<Item = &'a Droplet> {
-        // Between two steps of a series, a failed check is otherwise left to the minimum.
+        // Otherwise an unhealthy droplet does not stop a series, whose next step checks the minimum
+        // anyway.
         let needs_health = self.has_seen_rise() || self.occasion.tests_clone();
         let droplets = self.steps.iter().flat_map(|step| &step.droplets);
         droplets.filter(move |droplet| match Place::of(droplet, observation) {
@@ -310,8 +316,9 @@ impl ResponseWatch {
         observation: &Observation,
         timing: &Timing,
     ) -> Vec<Responses> {
-        // With the share, a crawler is sooner taken for a droplet that hangs. That is worth it for a
-        // new clone, but a series has its next step to tell them apart.
+        // Knowing the new droplets' share of the requests reveals a droplet that hangs sooner, but
+        // can also mistake a crawler for one. That is worth it for a new clone. A series can wait
+        // for its next step to tell the two apart.
         let mut new_shares = Series::default();
         if self.occasion.adds_clone()
             && let Some(step) = self.steps.last()
@@ -422,8 +429,8 @@ impl ResponseWatch {
         is_first_step && waited < timing.metrics_step + Self::interval(timing)
     }
 
-    /// Returns the droplets that may have caused the errors: those of the last step, and the earlier
-    /// ones that no good sample has followed.
+    /// Returns the droplets that may have caused the errors: those of the last step, and those of
+    /// earlier steps that have had no good sample since.
     fn suspects(&self, observation: &Observation) -> Vec<&Droplet> {
         let all = self.all_samples();
         let samples = self.divide(&all, observation);

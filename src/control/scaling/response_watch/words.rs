@@ -113,7 +113,7 @@ impl ResponseWatch {
                 has_departures = true;
             }
         }
-        // A command that adds a clone also decides what becomes of it.
+        // Give no advice about a new clone, because its command decides what becomes of it.
         if self.occasion.adds_clone() {
             return Some(message);
         }

@@ -15,16 +15,16 @@ use crate::model::cluster::{Observation, ReleaseState};
 /// An operation on more than this number of clones counts as a batch.
 const FEW_CLONES: usize = 3;
 
-/// How many times `step_poll` passes between the starts of two clones of a release. Each takes
-/// about 20 requests, and 250 are allowed in a minute.
+/// The time between the starts of two clones of a release, in multiples of `step_poll`. Each clone
+/// takes about 20 requests, and the API allows 250 in a minute.
 const STAGGER_STEPS: u32 = 2;
 
 pub(super) fn is_in_batch(run: &Run) -> bool {
     run.progress.clone_count() > FEW_CLONES
 }
 
-/// Returns true if a batch has to leave the rest of the minute's requests to the metrics. A release
-/// does that in `wait_for_turn` instead.
+/// Returns true if a batch should poll less often, because the metrics need the rest of this
+/// minute's requests. A release slows down in `wait_for_turn` instead.
 pub(super) fn must_poll_less(run: &Run) -> bool {
     run.options.pace != Pace::Spread && is_in_batch(run) && is_busy(run.cloud.usage())
 }

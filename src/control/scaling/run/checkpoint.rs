@@ -19,7 +19,7 @@ pub enum Leftover {
     Requested,
     /// The droplet was created, but lists are updated late, so other controllers may not see it.
     Created(DropletId),
-    /// Something that other controllers can see.
+    /// The clone or its tags have changed, and other controllers can see that.
     Visible,
 }
 

@@ -25,7 +25,8 @@ pub struct FailedWork {
     /// The position of the droplet in the operation.
     pub index: usize,
     pub attempt: FailedAttempt,
-    /// False for the undoing of an addition.
+    /// True if an addition has failed. False for any other work, including the undoing of an
+    /// addition.
     pub is_addition: bool,
 }
 

@@ -22,10 +22,10 @@ pub enum Reads {
     Health,
     /// Like `Health`, but the health checks are optional, so that their outage stops no addition.
     HealthIfPossible,
-    /// Like `Health`, but waits for new queue workers that cannot be reached: the result decides
-    /// about them.
+    /// Like `Health`, but waits for new queue workers that cannot be reached yet, because the
+    /// verdict of a release depends on them.
     Verdict,
-    /// Also what the start of a release checks, until the plan is final.
+    /// Also what is needed to plan the start of a release. Once that is planned, like `Droplets`.
     Release,
 }
 

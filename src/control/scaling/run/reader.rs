@@ -112,8 +112,8 @@ impl ClusterReader {
 }
 
 impl DropletWork<'_> {
-    /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary
-    /// errors. Clones that need it at the same moment share one observation.
+    /// Reads the cluster again, with what `RunOptions::reads` selects. Retries temporary errors.
+    /// Clones that need it at the same moment share one observation.
     pub async fn read_cluster(&self) -> Result<Arc<Observation>, OperationError> {
         let called_at = Instant::now();
         let mut reader = self.run.reader.cluster.lock().await;
@@ -218,8 +218,9 @@ struct SharedList {
     ids: Option<Vec<DropletId>>,
 }
 
-/// Returns true if a clone of a batch need not be read by itself, because a list that is younger than
-/// `max_age` has it. While the API fails, further requests would not help either.
+/// Returns true if a shared list that is younger than `max_age` has this clone of a batch, which
+/// then needs no request of its own. Also returns true while the API fails, because further
+/// requests would not help.
 pub(super) async fn is_listed(work: &DropletWork<'_>, id: DropletId, max_age: Duration) -> bool {
     if !batch::is_in_batch(work.run) {
         return false;

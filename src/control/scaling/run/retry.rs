@@ -7,7 +7,8 @@ use crate::model::cluster::Timing;
 /// The longest pause, in multiples of `step_poll`.
 const LONGEST_PAUSE_POLLS: u32 = 6;
 
-/// A pause that doubles with each failure in a row, since the client also retries each request.
+/// A pause that doubles with each failure in a row. It can be long, because the client has already
+/// retried each request.
 pub struct RetryPause {
     next: Duration,
     longest: Duration,

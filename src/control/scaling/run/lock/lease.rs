@@ -3,8 +3,8 @@
 //!
 //! Two controllers may write their locks at the same moment. Each waits a little and reads the tags
 //! back: the later one sees the earlier one and withdraws. A controller continues only when its
-//! lock is the only one. A late response that shows its own lock also shows those before it, as
-//! long as tags appear in the order in which they were written.
+//! lock is the only one. Even a stale response that shows a controller's lock also shows all
+//! earlier locks, as long as tags appear in the order in which they were written.
 //!
 //! Machines can disagree about the base droplet, so locks, cooldown tags and pauses count on every
 //! droplet, and a clone that has one is not removed.
@@ -67,12 +67,12 @@ struct Written {
     at: Option<Instant>,
     /// The tags that may be on the base droplet: the lock, and those that it replaced.
     tags: Vec<String>,
-    /// The nonces of the locks that were no rivals when this one was acquired.
+    /// The nonces of the locks that this one tolerated when it was acquired, such as an open lock.
     neighbours: Vec<Nonce>,
 }
 
 impl Lease {
-    /// A lock that is not acquired yet, and that tolerates no other.
+    /// Returns a lock that is not acquired yet, and that tolerates no other.
     pub fn new(
         cloud: Arc<ConsistentCloud>,
         spec: Arc<ClusterSpec>,
@@ -115,7 +115,8 @@ impl Lease {
         let our_lock = self.written().lock.clone();
         self.written().tags.push(our_lock.tag(&self.spec.clone_prefix));
         let written_at = Instant::now();
-        // By the whole seconds of our tag, a lock that has only just expired would still count.
+        // Use the exact time. Our tag's time is rounded down, and would make a lock that has only
+        // just expired look valid.
         let since = self.cloud.clock().now();
         self.write_with_retries(&our_lock, written_at + self.spec.timing.attach, report).await?;
         let tags = self.wait_until_alone(&our_lock, since, report).await?;
@@ -127,8 +128,8 @@ impl Lease {
         Ok(tags)
     }
 
-    /// Like [`Self::acquire`], with a tag that differs from all earlier ones. A late response that
-    /// shows an earlier one would prove nothing.
+    /// Like [`Self::acquire`], with a tag that differs from all earlier ones. Otherwise a stale
+    /// response that still shows an earlier tag would seem to confirm this one.
     pub(super) async fn acquire_again(
         &self,
         report: RetryReporter<'_>,
@@ -143,14 +144,15 @@ impl Lease {
         self.acquire_reporting(report).await
     }
 
-    /// Returns true for this lock, but not for a tag from before it was last acquired.
+    /// Returns true if `lock` is this one or a renewal of it, but not for a tag from before it was
+    /// last acquired.
     pub(super) fn is_shown_by(&self, lock: &Lock) -> bool {
         let written = self.written();
         lock.nonce == written.lock.nonce && lock.at >= written.first_at
     }
 
-    /// Returns true for the locks of this operation, and for the open lock that it runs beside. Unlike
-    /// any other lock, those have not lost against this one.
+    /// Returns true for the locks of this operation, and for the open lock that it runs beside. Any
+    /// other lock has lost against this one, and is about to be withdrawn.
     pub(super) fn coexists_with(&self, lock: &Lock) -> bool {
         let written = self.written();
         lock.nonce == written.lock.nonce || written.neighbours.contains(&lock.nonce)
@@ -270,8 +272,7 @@ impl Lease {
         self.cloud.add_tag(&lock.tag(&self.spec.clone_prefix), self.base).await
     }
 
-    /// Call this right before each change. Fails if the lock may expire before the change has taken
-    /// effect.
+    /// Fails if the lock may expire before the change has taken effect.
     pub async fn check(&self) -> Result<(), OperationError> {
         let is_recent_by_our_clock = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
         let clocks_disagree = is_recent_by_our_clock && self.age() >= USABLE_FOR;

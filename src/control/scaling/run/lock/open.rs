@@ -74,8 +74,8 @@ impl ClusterLock {
 }
 
 impl DropletWork<'_> {
-    /// Runs a wait that changes nothing, and lets the lock open meanwhile. Whatever the next change
-    /// depends on has to be read again afterwards.
+    /// Runs a wait that changes nothing, lets the lock open meanwhile, and closes it again. Others
+    /// may have changed the cluster by then, so read again what the next change depends on.
     pub async fn with_open_lock<T>(
         &self,
         wait: impl Future<Output = T>,
@@ -119,8 +119,9 @@ impl DropletWork<'_> {
         Ok(guard)
     }
 
-    /// Waits for the operation that runs beside the open lock. An addition steps aside for the tags that
-    /// this adds to `requests`, as it does for a person. Returns the tags of the base droplet.
+    /// Acquires the second lock once no operation runs beside the open one, and returns the tags of
+    /// the base droplet. Meanwhile it asks for the lock as a person does, so that an addition steps
+    /// aside. The caller has to delete the tags in `requests`.
     async fn acquire_in_turn(
         &self,
         second: &Lease,
@@ -144,7 +145,8 @@ impl DropletWork<'_> {
                     next_request = Instant::now() + WaitingPerson::LIFETIME / 3;
                 }
             } else {
-                // A renewal while the lock closes would cost another lag.
+                // Renew now, because a renewal during the acquisition would delay its reads by
+                // another lag.
                 run.lock.renew().await;
                 let error = match self.noting_delay(second.acquire_again(&report)).await {
                     Ok(tags) => return Ok(tags),
@@ -171,7 +173,8 @@ fn new_second_lock(run: &Run, base: DropletId) -> Lease {
         .with_rivals(Rivals::AllBut(run.nonce.clone()))
 }
 
-/// Writes the tag of a waiting person, and returns it. If that fails, the wait only takes longer.
+/// Writes the tag with which a person asks for the lock, and returns it. If that fails, the wait
+/// only takes longer.
 async fn ask_for_turn(run: &Run, lease: &Lease) -> String {
     let now = run.cloud.clock().now();
     let person = WaitingPerson::new(now, Urgency::Now, run.nonce.clone(), &run.host);
@@ -187,8 +190,9 @@ fn shows_take_out(run: &Run, base_tags: &[String]) -> bool {
     tags.any(|tag| matches!(tag.value, TagValue::TakeOut(it) if it.at >= started_at))
 }
 
-/// `detach` undoes what this operation has written about a rolling droplet. Reads would take that
-/// for a late response, and keep the cluster locked for up to a minute.
+/// Stops expecting this operation's tags on a droplet that `detach` has taken over. `detach`
+/// removes them, so reads would look stale, and their repetition would keep the cluster locked for
+/// up to a minute.
 async fn forget_undone_writes(run: &Run, second: &Lease) {
     let Ok(listed) = run.cloud.droplets_once(&run.spec.tag).await else { return };
     let tags = listed.iter().flat_map(|droplet| &droplet.tags);
@@ -218,8 +222,8 @@ pub(super) fn opens_for_new_clones(run: &Run) -> bool {
         && !run.operation.passes_open_lock()
 }
 
-/// Returns true if a recovery continues this clone of a release. No take-out preempts such a recovery,
-/// and no other operation continues the clone while the lock is open.
+/// Returns true if a recovery continues this clone of a release. Its lock may open, because
+/// `detach` does not preempt such a recovery, and no other operation continues the clone meanwhile.
 pub(super) async fn continues_successor(run: &Run, id: DropletId) -> bool {
     if run.operation.kind() != Kind::Recover {
         return false;
@@ -245,7 +249,8 @@ pub async fn opening_in_waits<T>(run: &Run, work: impl Future<Output = T>) -> T 
     }
 }
 
-/// Only returns if the lock must stay closed until the end of the operation.
+/// Opens the lock whenever all droplets have waited for a while. Only returns if the lock must stay
+/// closed until the end of the operation.
 async fn open_in_waits(run: &Run) {
     let mut next_reservation = Instant::now();
     loop {
@@ -260,7 +265,8 @@ async fn open_in_waits(run: &Run) {
             if first.is_beside_open_lock() || do_locks_stay(run).await {
                 return;
             }
-            // Others must see the new clones, and the members of the load balancer.
+            // Before others may work, they must be able to see our new clones and the load
+            // balancer's current members.
             if !are_new_droplets_visible(run).await {
                 sleep(run.spec.timing.step_poll).await;
                 continue;
@@ -272,7 +278,8 @@ async fn open_in_waits(run: &Run) {
         if all_wait_since(run) != Some(since) {
             continue;
         }
-        // A request that fails can still take effect, so the right to change ends before it.
+        // Count the lock as open before writing the reservation, because even a request that fails
+        // can take effect.
         let access = std::mem::replace(&mut *locked(&run.lock.open.access), Access::None);
         if Instant::now() >= next_reservation {
             let is_written = reservation::write(run, &[first.base]).await;
@@ -303,8 +310,9 @@ fn all_wait_since(run: &Run) -> Option<Instant> {
     latest
 }
 
-/// Deletes the expired locks, such as that of a killed command, and returns true if that fails. Each
-/// second lock, and each lock beside the open one, would then hold up everyone for five minutes.
+/// Deletes the expired locks, such as that of a killed command, and returns true if that fails. If
+/// locks cannot be deleted, this one must stay closed, because every further lock would stay too,
+/// and hold up everyone for five minutes.
 async fn do_locks_stay(run: &Run) -> bool {
     let Some(seen) = run.reader.last().await else { return false };
     for expired in seen.locks.iter().filter(|lock| lock.is_expired(seen.at)) {
@@ -317,8 +325,8 @@ async fn do_locks_stay(run: &Run) -> bool {
     false
 }
 
-/// Returns true if the control loop may go on to other work. It has to stay with an operation that
-/// a person can still extend or take back, or that another change follows.
+/// Returns true if the control loop may go on to other work. It may not while a person can still
+/// extend or cancel this operation, or if another change follows it.
 fn frees_its_caller(run: &Run) -> bool {
     match run.operation.kind() {
         Kind::Reboot | Kind::PowerCycle => true,

@@ -4,15 +4,16 @@
 //! A clone of an earlier addition that is ready to join also preempts it, and a rollback preempts a
 //! release.
 //!
-//! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::urgent`,
-//! with a `WaitingPerson` tag, and the interface in `worker::control_loop::cluster_task::waiting`. Afterwards, a
-//! recovery continues each clone from its `Handover`. That recovery needs the lock, and so does a new
-//! addition. So `attach` and `power-on` give it up before they wait for their droplet, and only leave a
-//! `Reservation` on their droplet.
+//! `Change::urgency` says which changes go first. A command asks for the lock in
+//! `worker::driver::urgent`, with a `WaitingPerson` tag, and the interface in
+//! `worker::control_loop::cluster_task::waiting`. Afterwards, a recovery continues each clone from
+//! its `Handover`. That recovery needs the lock, and so does a new addition. So `attach` and
+//! `power-on` give it up before they wait for their droplet, and only leave a `Reservation` on
+//! their droplet.
 //!
-//! While that tag lasts, autoscaling starts no operation, except beside an open lock that the
-//! change has to wait for anyway. While a rollback's tag lasts, neither a step nor a recovery of
-//! its release starts. The steps of a rollback are never preempted.
+//! While a person's request for the lock lasts, autoscaling starts no operation, except beside an
+//! open lock that the person has to wait for anyway. While a rollback's request lasts, neither a
+//! step nor a recovery of its release starts. The steps of a rollback are never preempted.
 //!
 //! If the reservation cannot be written, the operation keeps the lock unless new clones need it.
 //! `attach` always keeps the lock until the load balancer lists its droplet, because the tags of a
@@ -42,7 +43,8 @@ const READ_POLLS: u32 = 2;
 /// How often the operation's own progress is checked while a person waits here. That takes no request.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The urgency of what waits in this process. The control loop shares it with its operation.
+/// The urgency of the most urgent change that waits in this process. The control loop shares it
+/// with its operation.
 #[derive(Clone, Default)]
 pub(crate) struct UrgentChange(watch::Sender<Urgency>);
 
@@ -109,8 +111,8 @@ impl DropletWork<'_> {
     }
 }
 
-/// Refuses to take the turn of a person who waits. Lists may not show that yet, so this needs the
-/// tags from a request for the base droplet itself.
+/// Refuses autoscaling's operation while a person waits for the lock. Lists may not show the
+/// person's tag yet, so this needs the tags from a request for the base droplet itself.
 pub(super) fn check_waiting_person(run: &Run, base_tags: &[String]) -> Result<(), Refusal> {
     if run.operation.gives_way() {
         let is_beside = run.lock.first.get().is_some_and(Lease::is_beside_open_lock);
@@ -203,7 +205,8 @@ async fn wait_until_lock_is_needed(run: &Run) -> Waiter {
     }
 }
 
-/// Returns the clones that have no result yet, unless one of them does more than wait.
+/// Returns the clones that have no result yet, if all of them are in a wait that can be handed
+/// over.
 fn clones_in_waits(run: &Run) -> Option<Vec<DropletId>> {
     let open = run.progress.clones().iter().filter(|it| it.outcome.is_none()).count();
     let waiting: Vec<DropletId> = locked(&run.lock.preemption.waiting).values().copied().collect();
@@ -237,8 +240,8 @@ async fn holds_up_earlier_clone(run: &Run) -> bool {
     current.ready_to_attach().next().is_some()
 }
 
-/// A person's tag lasts less long than a response can be late. So it also counts if it applied at
-/// the time that the response shows.
+/// Returns a person's request for the lock. Its tag can expire before a stale response shows it, so
+/// a tag also counts if it was valid one lag ago.
 fn find_waiting_person(run: &Run, base_tags: &[String]) -> Option<WaitingPerson> {
     let now = run.cloud.clock().now();
     let find = |at| WaitingPerson::find(&run.spec, base_tags, at);

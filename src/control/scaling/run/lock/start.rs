@@ -1,5 +1,4 @@
-//! How every operation starts: plan, lock the cluster, plan again on fresh data, and write the
-//! marker that starts the cooldown.
+//! How an operation starts: it plans, locks the cluster, and plans again on fresh data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,7 +70,7 @@ pub async fn acquire(run: &Run) -> Result<(Arc<Observation>, Plan), OperationErr
     Ok((observation, planned))
 }
 
-/// Returns true for a recovery that a pause does not stop.
+/// Returns true for a recovery that only finishes additions, which a pause does not stop.
 fn only_ends_additions(run: &Run, observation: &Observation) -> bool {
     run.operation.kind().is_recovery() && observation.is_arrival_due()
 }
@@ -100,8 +99,8 @@ pub async fn read_with_lock(run: &Run) -> Result<Arc<Observation>, OperationErro
     Ok(observation)
 }
 
-/// Other locks on the base droplet have lost against ours, but late reads can show them for a
-/// long time. If they refused a plan, neither operation would run.
+/// Removes the locks that have lost against ours from an observation. Stale reads can show them for
+/// a long time, and if they made us refuse our plan, neither operation would run.
 fn drop_beaten_locks(run: &Run, observation: &mut Observation, lease: &Lease) {
     let beaten = other_locks(run, lease, observation);
     observation.locks.retain(|lock| !beaten.contains(lock));
@@ -110,7 +109,8 @@ fn drop_beaten_locks(run: &Run, observation: &mut Observation, lease: &Lease) {
 fn remember_clones(run: &Run, plan: &Plan, observation: &Observation) {
     for planned in plan.existing() {
         let Some(member) = observation.member(planned.droplet) else { continue };
-        // The observation adds tags to clones of the first version, which no response has.
+        // For a clone of dropscale's first version, the observation adds tags that the API never
+        // returns, so reads must not wait for them.
         if member.role == Role::Clone && !legacy::is_marked(&member.droplet) {
             run.cloud.remember(&member.droplet);
         }
@@ -119,7 +119,8 @@ fn remember_clones(run: &Run, plan: &Plan, observation: &Observation) {
 
 /// Returns true if a list shows all that earlier operations have written. This operation's lock
 /// alone does not prove that, because it may have been written shortly before another operation
-/// ended. A lock that outlasts the longest lag came after this one.
+/// ended. So other locks have to be gone too, unless they outlast the longest lag, which proves
+/// that they came after ours.
 pub(super) fn is_current(run: &Run, seen: &Observation, lease: &Lease, locked_at: Instant) -> bool {
     let is_alone = other_locks(run, lease, seen).iter().all(|lock| lock.is_expired(seen.at));
     seen.locks.iter().any(|lock| lease.is_shown_by(lock))
@@ -146,8 +147,9 @@ pub fn check_pause(run: &Run, base_tags: &[String]) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A
-/// release has its own. Also notes whether the operation is a retry.
+/// Refuses an automatic operation during a backoff, which its decision may have missed because of a
+/// stale list. Also notes whether the operation is a retry. The backoff of a release is checked
+/// when its step is planned.
 fn check_backoff(run: &Run, observation: &Observation) -> Result<(), Refusal> {
     if run.options.is_confirmed || run.options.backoff != BackoffScope::Scaling {
         return Ok(());

@@ -58,8 +58,8 @@ impl DropletWork<'_> {
         }
     }
 
-    /// Goes on watching the droplet while the lock closes. With late reads that takes a minute, and it
-    /// would take the next wait another one to be sure of a deletion.
+    /// Runs a wait with an open lock, and keeps watching the droplet while the lock closes. With
+    /// stale reads, closing takes a minute, and so does confirming a deletion, so the two overlap.
     async fn wait_with_open_lock<T>(
         &self,
         droplet: DropletId,
@@ -80,7 +80,7 @@ impl DropletWork<'_> {
 struct Watch<'a> {
     work: &'a DropletWork<'a>,
     droplet: DropletId,
-    /// The first of the 404s since the droplet was last seen.
+    /// Since when the API has answered with 404, unless it has shown the droplet again.
     missing_since: Option<Instant>,
 }
 

@@ -5,8 +5,8 @@ use crate::control::scaling::run::{Run, lock};
 use crate::model::cluster::Marker;
 use crate::model::policy::Refusal;
 
-/// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock:
-/// if it wrote one at the same time, this operation withdraws.
+/// Writes the cooldown tag. The predecessor of dropscale, `scale.go`, knows only this tag and no
+/// lock. So if another cooldown tag has appeared meanwhile, an automatic operation is refused.
 pub async fn start_cooldown(run: &Run) -> Result<(), OperationError> {
     let start = run.start();
     let Some(base) = run.lock.base() else { return Ok(()) };
@@ -21,7 +21,7 @@ pub async fn start_cooldown(run: &Run) -> Result<(), OperationError> {
     Ok(check_other_cooldowns(run, marker, &tags)?)
 }
 
-/// Refuses during the cooldown of any marker but this one.
+/// Refuses during the cooldown of any tag but the operation's own.
 fn check_other_cooldowns(run: &Run, marker: Marker, tags: &[String]) -> Result<(), Refusal> {
     let now = run.cloud.clock().now();
     let markers = tags.iter().filter_map(|tag| Marker::parse(&run.spec.clone_prefix, tag));

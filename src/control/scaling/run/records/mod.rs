@@ -135,8 +135,8 @@ fn ended_work_tags(run: &Run, base: &Member, observation: &Observation) -> Vec<S
     base.droplet.tags.iter().filter(is_over).cloned().collect()
 }
 
-/// A recovery only has a record if it puts droplets back. Otherwise it is a part of a scaling, or
-/// removes the tags of work that is done.
+/// Returns the task for the operation's work record, or `None` if it needs none. Additions and
+/// removals have their records in `scaling`. A recovery only has one here if it puts droplets back.
 fn task(run: &Run, droplets: &[DropletId], observation: &Observation) -> Option<Task> {
     if run.operation.kind() != Kind::Recover {
         return run.operation.kind().task().filter(|task| !task.is_scaling());
@@ -166,7 +166,7 @@ pub fn ended_record(run: &Run, outcome: &Outcome, is_stopped: bool) -> Option<Wo
     Some(WorkRecord { end, ..run.records.started_work.get()?.record.clone() })
 }
 
-/// Replaces the record of the start with this one. Repeating that does no harm.
+/// Replaces the record of the operation's start with `ended`. Repeating that does no harm.
 pub async fn write_end(run: &Run, ended: Option<&WorkRecord>) {
     let Some((ended, started)) = ended.zip(run.records.started_work.get()) else { return };
     let cloud = &run.records.cloud;
@@ -183,7 +183,8 @@ pub async fn write_end(run: &Run, ended: Option<&WorkRecord>) {
     .await;
 }
 
-/// Notes that a pause or limits have been changed. That takes a moment, so only the end has a record.
+/// Notes that a pause or limits have been changed. That only takes a moment, so its start is not
+/// recorded.
 pub fn note_setting(run: &Run, task: Task, terms: Option<SettingTerms>) {
     let end = WorkEnd { at: run.cloud.clock().now(), result: WorkResult::Done };
     let started_at = run.progress.started_at();
@@ -191,7 +192,8 @@ pub fn note_setting(run: &Run, task: Task, terms: Option<SettingTerms>) {
     run.records.changed_setting.get_or_init(|| WorkRecord { terms, end: Some(end), ..start });
 }
 
-/// Makes a changed setting the only record of ended work on the base droplet.
+/// Writes the record of a changed pause or limit, and takes the records of earlier operations off
+/// the base droplet.
 pub async fn write_setting(run: &Run) {
     let Some(record) = run.records.changed_setting.get() else { return };
     let Some(observation) = run.reader.last().await else { return };

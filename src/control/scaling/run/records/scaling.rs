@@ -72,8 +72,8 @@ pub(super) fn find_continued(run: &Run, plan: &Plan, observation: &Observation) 
     }
 }
 
-/// Records the start of a scale-down. Its scaling record is on no droplet, so nothing else would tie
-/// that to its clones, for an observer or after a crash.
+/// Records the start of a scale-down. Its scaling record is on no droplet, so only this record
+/// tells other machines, or a later recovery, which clones belong to it.
 pub async fn write_removal(run: &Run, clones: &[PlannedDroplet]) {
     let (Some(scaling), Some(first)) = (run.records.scaling_record.get(), clones.first()) else {
         return;
@@ -132,7 +132,7 @@ fn start_of(run: &Run, clone: &CloneProgress) -> Option<WorkRecord> {
         return Some(WorkRecord::of_scaling(run.records.scaling_record.get()?, run.nonce.clone()));
     }
 
-    // The record of a release has its result, so these only name its droplets.
+    // The release's own record has its result, so this record only names a droplet of the release.
     clone.droplet?;
     let task = if clone.has_entered(Phase::Create) { Task::Add } else { Task::Remove };
     let started_at = run.progress.started_at();
@@ -151,7 +151,8 @@ fn result_of(run: &Run, index: usize, clone: &CloneProgress, task: Task) -> Opti
         return if is_in_service { Some(WorkResult::Done) } else { None };
     }
 
-    // A clone whose removal an earlier operation has started keeps its tag if this one fails early.
+    // If a resumed removal fails before any change, it has no result yet, because the clone keeps
+    // its draining tag.
     let is_own = locked(&run.records.scaling_work).removal.is_some();
     let is_refused = matches!(clone.outcome, Some(Outcome::Refused(_)));
     match fate {
