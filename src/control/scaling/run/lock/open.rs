@@ -239,7 +239,7 @@ pub async fn opening_in_waits<T>(run: &Run, work: impl Future<Output = T>) -> T 
         return work.await;
     }
     let open = async {
-        open_in_waits(run).await;
+        open_whenever_all_wait(run).await;
         pending().await
     };
     tokio::select! {
@@ -251,7 +251,7 @@ pub async fn opening_in_waits<T>(run: &Run, work: impl Future<Output = T>) -> T 
 
 /// Opens the lock whenever all droplets have waited for a while. Only returns if the lock must stay
 /// closed until the end of the operation.
-async fn open_in_waits(run: &Run) {
+async fn open_whenever_all_wait(run: &Run) {
     let mut next_reservation = Instant::now();
     loop {
         sleep(PROGRESS_CHECK_INTERVAL).await;
@@ -299,15 +299,16 @@ async fn open_in_waits(run: &Run) {
 
 /// Returns the time since which all droplets without a result have only waited.
 fn all_wait_since(run: &Run) -> Option<Instant> {
-    let clones = run.progress.clones();
     let waiting = locked(&run.lock.open.waiting);
-    let mut latest = None;
-    for (index, clone) in clones.iter().enumerate() {
-        if clone.outcome.is_none() {
-            latest = latest.max(Some(*waiting.get(&index)?));
+    run.progress.inspect(|state| {
+        let mut latest = None;
+        for (index, clone) in state.clones.iter().enumerate() {
+            if clone.outcome.is_none() {
+                latest = latest.max(Some(*waiting.get(&index)?));
+            }
         }
-    }
-    latest
+        latest
+    })
 }
 
 /// Deletes the expired locks, such as that of a killed command, and returns true if that fails. If

@@ -208,7 +208,8 @@ async fn wait_until_lock_is_needed(run: &Run) -> Waiter {
 /// Returns the clones that have no result yet, if all of them are in a wait that can be handed
 /// over.
 fn clones_in_waits(run: &Run) -> Option<Vec<DropletId>> {
-    let open = run.progress.clones().iter().filter(|it| it.outcome.is_none()).count();
+    let open =
+        run.progress.inspect(|state| state.clones.iter().filter(|it| it.outcome.is_none()).count());
     let waiting: Vec<DropletId> = locked(&run.lock.preemption.waiting).values().copied().collect();
     let do_all_wait = open > 0 && open == waiting.len();
     do_all_wait.then_some(waiting)
