@@ -34,9 +34,10 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     assert_eq!((code, out.as_str()), (0, "base, web007: a  $b\n"));
     assert_eq!(fleet.count_connections("web007"), 1, "the connection is shared");
     assert!(fleet.api.is_unchanged());
-    for (name, advice) in
-        [("base", "keep them, run `dropscale deploy"), ("web001", "make them on the base droplet")]
-    {
+    for (name, advice) in [
+        ("base", "release the base droplet with `dropscale deploy"),
+        ("web001", "make them on the base droplet"),
+    ] {
         let (_, _, err) = fleet.run(&["run", "--on", name, "--stdin", "--", "cat"]);
         assert!(err.contains(advice), "{err}");
     }
