@@ -8,8 +8,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use dropscale::cluster::{DropletId, PROTECT_TAG, RETIRED_TAG, parse_replaces, replaces_tag};
-use jiff::Timestamp;
+use dropscale::cluster::{PROTECT_TAG, RETIRED_TAG, parse_replaces};
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Breach {
@@ -108,6 +107,9 @@ pub fn check_spending<'a>(
 
 #[test]
 fn only_one_successor_of_a_rollback_with_extra_may_exceed_the_spending_limit() {
+    use dropscale::cluster::{DropletId, replaces_tag};
+    use jiff::Timestamp;
+
     let is_allowed = |release_ending: &str, successors: usize| {
         let base = BTreeSet::from([format!("dropscale-release:web:2:{release_ending}")]);
         let successor = BTreeSet::from([replaces_tag(DropletId(2), Timestamp::UNIX_EPOCH)]);
