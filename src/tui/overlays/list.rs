@@ -258,7 +258,7 @@ impl List {
 
         // An entry that only changes the text must not hide what is wrong with it.
         let only_fills = |index: &u64| self.entry(*index).is_some_and(|it| it.line.is_some());
-        if matches.iter().all(only_fills) || matches!(self.typed, Typed::Hint(_)) {
+        if matches.iter().all(only_fills) || self.has_text_beside_matches() {
             let text = match &self.typed {
                 Typed::Invalid(text) | Typed::Hint(text) => text.as_str(),
                 Typed::UnknownSnapshot(denial) => self.snapshots.qualify(denial, context),
@@ -273,6 +273,15 @@ impl List {
                 .map(|line| context.highlight(Line::styled(line.to_owned(), theme.label)))
                 .collect();
             scrolled_text(frame, indented(area), context, &lines, &mut 0);
+        }
+    }
+
+    /// Returns true for a hint, and for the usage of a command that waits for its arguments.
+    fn has_text_beside_matches(&self) -> bool {
+        match self.typed {
+            Typed::Hint(_) => true,
+            Typed::Invalid(_) => self.input.as_ref().is_some_and(|it| it.value().ends_with(' ')),
+            _ => false,
         }
     }
 

@@ -84,3 +84,10 @@ fn the_start_of_a_command_selects_no_fault_of_the_demo() {
     screen.keys("a");
     screen.expect("Runaway");
 }
+
+#[test]
+fn choosing_run_asks_for_the_command() {
+    let screen = typed(Fixture::new(3), "run ");
+    screen.expect("Type the command for the marked droplets");
+    screen.expect("run --rolling apt-get upgrade -y");
+}
