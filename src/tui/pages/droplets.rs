@@ -90,7 +90,7 @@ impl DropletList {
             let [reboot, palette] = [KeyAction::Operate(KeyOperation::Reboot), KeyAction::Palette]
                 .map(|action| context.first_key(KeyContext::Page, action));
             effects.push(Effect::info(format!(
-                "{reboot} reboots the marked droplets in turn, and {palette}run runs a command on them"
+                "1 marked. Move down to mark more, then {reboot} reboots and {palette}run runs a command"
             )));
         }
         effects
