@@ -98,7 +98,7 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let mut boxes = Vec::new();
     if plan.ends_protection {
         let checkbox = Checkbox::required(BoxKind::EndProtection, "its files and logs may be lost");
-        boxes.push(checkbox.with_consequence(format!("{name} was taken out, which protects it.")));
+        boxes.push(checkbox.with_consequence(format!("{name} was kept when it was taken out.")));
     }
     Dialog {
         title: format!("{} {name}?", capitalize(verb)),
