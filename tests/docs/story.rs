@@ -194,7 +194,7 @@ async fn whatever_the_demo_advises_to_type_is_accepted() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_says_that_fewer_droplets_serve_meanwhile() {
-    let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t\n")];
+    let keys = [(FIRST_KEY_S, "vi"), (FIRST_KEY_S + 110, "t")];
     let dialog = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 111).await.pop().unwrap();
     assert!(dialog.contains("The bad version can leave before its successors serve"), "{dialog}");
 }
