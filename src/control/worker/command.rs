@@ -10,7 +10,8 @@ use crate::control::scaling::{
 use crate::model::cluster::{Advice, Droplet, DropletId, Observation, Urgency, short_list};
 use crate::util::amount::plural;
 
-/// A command from the user. `cluster` is an index into [`AppState::clusters`](super::control_loop::state::AppState).
+/// A command from the user. `cluster` is an index into
+/// [`AppState::clusters`](super::control_loop::state::AppState).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Command {
     /// Refreshes everything now.
@@ -21,12 +22,13 @@ pub enum Command {
     Auto { cluster: usize, on: bool },
     /// Runs an operation. The user has confirmed it.
     Run { cluster: usize, operation: Operation },
-    /// Changes the number of droplets as soon as possible. It replaces a resize that has not
-    /// started, and `None` withdraws that.
+    /// Changes the number of droplets as soon as possible. The resize replaces an earlier one that
+    /// has not started, and `None` only withdraws that earlier one.
     Resize { cluster: usize, resize: Option<Resize> },
-    /// Withdraws the change that is waiting, other than a number of droplets or a take-out.
+    /// Withdraws the waiting change, such as a reboot. A resize and a detach have their own
+    /// commands for that.
     Withdraw { cluster: usize },
-    /// Withdraws the waiting take-out of this droplet.
+    /// Withdraws the waiting detach of this droplet.
     WithdrawTakeOut { cluster: usize, droplet: DropletId },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
@@ -66,13 +68,14 @@ pub enum Command {
     },
     /// Reports a problem with a changed configuration.
     ReportConfiguration { cluster: usize, problem: Advice },
-    /// Changes the simulated cloud. The demo takes this out before it reaches the control loop.
+    /// Changes the simulated cloud. The demo intercepts this command, so it never reaches the
+    /// control loop.
     Demo(DemoCommand),
 }
 
 impl Command {
-    /// Returns true if a control loop that stops still carries this out. Other changes would be
-    /// interrupted while they lock the cluster.
+    /// Returns true if the control loop still runs this command while it is stopping. Any other
+    /// change would be interrupted while it acquires the lock.
     pub(crate) fn outlasts_stop(&self) -> bool {
         match self {
             Self::Run { operation, .. } => operation.kind().needs_no_lock(),
@@ -82,17 +85,17 @@ impl Command {
     }
 }
 
-/// A series, with what the user has agreed to.
+/// A series of reboots or commands, as the user has confirmed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfirmedSeries {
     pub work: RollingWork,
-    /// The droplets, in their order.
+    /// The droplets, in the order in which the series works on them.
     pub droplets: Vec<SeriesDroplet>,
     /// The clones to add first.
     pub extra_clones: usize,
 }
 
-/// The replacement of a clone, with what the user has agreed to.
+/// The replacement of a clone, as the user has confirmed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConfirmedReplacement {
     pub droplet: DropletId,
@@ -114,7 +117,7 @@ impl ConfirmedReplacement {
         if self.only_deletes { Verb::DELETE } else { Verb::REPLACE }
     }
 
-    /// Says how a newer plan differs from what the user has agreed to.
+    /// Describes how a newer plan differs from the one that the user has confirmed.
     pub(crate) fn difference_to(self, plan: &ReplacementPlan) -> Option<&'static str> {
         if self.may_end_protection && !plan.ends_protection {
             return Some("the clone is no longer out");
@@ -149,7 +152,7 @@ impl WaitingChange {
         if let Origin::Resize(resize) = &self.operation()?.origin { Some(resize) } else { None }
     }
 
-    /// Returns the droplet, if the change takes one out of the load balancer.
+    /// Returns the droplet that this change detaches from the load balancer, if it is a detach.
     pub fn taken_out(&self) -> Option<DropletId> {
         if let Change::Detach(id) = self.operation()?.change { Some(id) } else { None }
     }
@@ -162,8 +165,9 @@ impl WaitingChange {
         }
     }
 
-    /// Returns false for a scaling, which the service's URL can ask for and which is then refused while
-    /// the cluster is busy. A person's number of droplets waits by the rules of a resize.
+    /// Returns false for changes that are refused instead of queued while the cluster is busy, such
+    /// as a scaling that was requested through the service's URL. A resize also returns false, but
+    /// has its own rules for waiting.
     pub fn may_wait(&self) -> bool {
         let kind = self.operation().map(Operation::kind);
         !matches!(
@@ -172,7 +176,8 @@ impl WaitingChange {
         )
     }
 
-    /// Returns the kind under which a change that does not start is reported and recorded.
+    /// Returns the kind of operation under which this change is reported and recorded if it never
+    /// starts.
     pub fn kind(&self) -> Kind {
         match self {
             Self::Operation(it) if it.change.is_rollback() => Kind::StartRollback,
@@ -240,15 +245,15 @@ pub enum DemoCommand {
     Load(f64),
     /// Powers a droplet off, like a crash.
     KillDroplet(DropletId),
-    /// Lets the application on a droplet fail.
+    /// Makes the application on a droplet fail.
     BreakDroplet(DropletId),
     /// Starts or stops a runaway process on a droplet.
     Runaway(DropletId),
     /// Starts or ends an outage of the API.
     Outage(bool),
-    /// Stalls the database, or ends that.
+    /// Starts or ends a stall of the database.
     StallDatabase(bool),
-    /// Lets a droplet fail its requests but pass its health check, or ends that.
+    /// Starts or ends a fault in which a droplet fails its requests but passes its health check.
     FailRequests(DropletId, bool),
     /// Starts or stops a crawler.
     Crawl(bool),

@@ -2,9 +2,11 @@
 //!
 //! - `control_loop` serves the interface and the service, which run until they are stopped.
 //!   They send it the messages in `command`.
-//! - `driver` serves the commands, which pursue one goal and end.
+//! - `driver` serves the commands, which work towards one goal, such as a finished release, and
+//!   then exit.
 //! - `series` reboots droplets or runs a command on them in turn, for both kinds of callers.
-//! - `controller` is what both use to read a cluster, to decide, and to run an operation.
+//! - `controller` reads a cluster, decides and runs operations, for the control loop and the
+//!   driver.
 
 mod command;
 mod control_loop;

@@ -1,5 +1,6 @@
-//! Plans a change on the cluster as it will be when that change starts. A dialog shows this plan, and
-//! the control loop remembers its warnings, to ask again if the real cluster then has others.
+//! Plans a change on the cluster as it will be when that change starts. A dialog shows this plan.
+//! The control loop remembers the plan's warnings, and asks for confirmation again if there are new
+//! ones when the change is due.
 
 use std::borrow::Cow;
 
@@ -15,12 +16,14 @@ use crate::model::policy::{Refusal, Warning, Warnings};
 pub(crate) struct ClusterAtStart<'a> {
     cluster: &'a ClusterState,
     observation: Cow<'a, Observation>,
-    /// Whether other droplets serve by then, so that the present load says little.
+    /// Whether a different set of droplets will be serving by then, so that the current load is a
+    /// poor guide.
     pub has_other_droplets: bool,
 }
 
 impl ClusterState {
-    /// Returns `None` until the cluster has been read, and for a group that is only watched.
+    /// Returns the cluster as it will be when this change starts. Returns `None` until the cluster
+    /// has been read, and for a group that is only watched.
     pub(crate) fn at_start_of(&self, change: &Change) -> Option<ClusterAtStart<'_>> {
         ClusterAtStart::new(self, &Operation::requested(change.clone()).into())
     }
@@ -29,7 +32,8 @@ impl ClusterState {
         ClusterAtStart::new(self, &WaitingChange::Replacement(ConfirmedReplacement::of(id)))
     }
 
-    /// Returns the cluster after the work that a change waits for, or `None` if the present counts.
+    /// Returns the expected cluster after the work that a change waits for, or `None` if the change
+    /// should be planned on the current cluster.
     fn expect_before(&self, change: &WaitingChange) -> Option<ExpectedCluster<'_>> {
         let present = self.observation()?;
         // The next step of a running release depends on its verdict, which is still unknown.
@@ -55,7 +59,8 @@ impl ClusterState {
         if let Some(operation) = earlier.as_ref().and_then(WaitingChange::operation) {
             expected.finish(&operation.change);
         }
-        // The present explains why a droplet that is coming or going cannot be changed.
+        // If the droplet is being added or removed, plan on the current cluster, whose refusal
+        // explains why the droplet cannot be changed.
         if let Some(id) = change.droplet()
             && (expected.starting.contains(&id) || expected.observation.member(id).is_none())
         {
@@ -98,7 +103,8 @@ impl<'a> ClusterAtStart<'a> {
         self.cluster.assessment()?.limit_warning(&[absent], &self.observation)
     }
 
-    /// Keeps warnings from quoting an expected load as the present one.
+    /// Removes load figures from warnings if other droplets will be serving, because readers would
+    /// mistake the predicted figures for current ones.
     pub fn drop_present_figures(&self, warnings: &mut Warnings) {
         if self.has_other_droplets {
             warnings.0.iter_mut().for_each(Warning::drop_load_figures);

@@ -1,5 +1,5 @@
-//! Fetches more about one droplet than scaling needs. If part of it fails, older data is kept and
-//! the problem is shown.
+//! Fetches the details of one droplet that scaling does not need, such as disk space and recent
+//! actions. If a request fails, the older data is kept and the problem is shown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub const REQUESTS: u32 = 8;
 /// The label that distinguishes the series of a group.
 const KIND: &str = "kind";
 
-/// A series of the API.
+/// One series that the monitoring API provides for a droplet, and how to display it.
 struct DetailSource {
     series: DropletSeries,
     quantity: Quantity,
@@ -63,7 +63,7 @@ const SOURCES: [DetailSource; 7] = [
 ];
 
 impl DetailSource {
-    /// Converts a value of the API to the unit.
+    /// Converts a value from the API to this source's display unit.
     fn convert(&self, value: f64) -> f64 {
         match self.unit {
             Unit::Megabytes => value / 1e6,

@@ -45,14 +45,14 @@ struct Fetch {
 struct FetchedDetail {
     detail: Arc<DropletDetail>,
     range: Duration,
-    /// When to fetch the details again.
     due: Instant,
-    /// When to fetch the details again if another range is wanted.
+    /// When to fetch the details again if the user has chosen a different time range. This can be
+    /// earlier than `due`.
     due_for_range: Instant,
 }
 
 impl DetailSchedule {
-    /// Starts with this droplet, but not before `start`.
+    /// Creates a schedule for the inspected droplet, if any. Nothing is fetched before `start`.
     pub fn new(droplet: Option<DropletId>, range: Duration, start: Instant) -> Self {
         Self { droplet, range, running: None, fetched: BTreeMap::new(), not_before: start }
     }
@@ -109,7 +109,7 @@ impl DetailSchedule {
         None
     }
 
-    /// Takes fetched details. Returns them if the droplet is still inspected.
+    /// Stores fetched details, and returns them if the droplet is still inspected.
     pub fn finish(
         &mut self,
         detail: DropletDetail,

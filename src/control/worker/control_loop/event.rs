@@ -1,4 +1,4 @@
-//! The events of a cluster.
+//! The events of a cluster: their kinds, levels and texts, and the list that keeps them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +33,10 @@ pub struct Event {
     /// How many times in a row the event happened.
     pub count: u32,
     pub(crate) topic: Option<Topic>,
-    /// The operation that has reported the event of itself.
+    /// The ID of the operation that has reported this event, such as its own start or end.
     pub(crate) operation: Option<Nonce>,
-    /// The operations that this one continues, or whose effect the event is.
+    /// The IDs of the operations that this event belongs to, because it is their effect or
+    /// continues their work.
     pub(crate) part_of: Vec<Nonce>,
 }
 
@@ -61,7 +62,7 @@ impl NewEvent {
         Self { logged_text: problem.lasting_text(), ..kind.about(topic) }
     }
 
-    /// Makes the event a detail of these operations.
+    /// Lists the event under these operations.
     pub fn part_of(self, operations: impl IntoIterator<Item = Nonce>) -> Self {
         Self { part_of: operations.into_iter().collect(), ..self }
     }
@@ -89,7 +90,7 @@ pub enum EventKind {
     },
     OperationStarted {
         kind: Kind,
-        /// The droplet to remove, if it was named.
+        /// The droplet that the operation is for, if one was named.
         droplet: Option<DropletId>,
         reason: Advice,
     },
@@ -99,7 +100,8 @@ pub enum EventKind {
         droplet: Option<DropletId>,
         outcome: Outcome,
     },
-    /// Other work has got the lock first. The operation has changed nothing, and starts again later.
+    /// Other work has got the lock first. The operation has changed nothing, and starts again
+    /// later.
     OperationPostponed {
         kind: Kind,
         droplet: Option<DropletId>,
@@ -111,11 +113,12 @@ pub enum EventKind {
     /// An operation was not started.
     OperationRefused {
         kind: Kind,
-        /// The droplet to remove, if it was named.
+        /// The droplet that the operation was for, if one was named.
         droplet: Option<DropletId>,
         refusal: Refusal,
     },
-    /// A confirmed operation was not started, because the previous one did not succeed.
+    /// A confirmed operation was not started, for example because the previous one failed or
+    /// another change superseded it.
     OperationDropped(Kind),
     /// An operation ended because of a bug.
     OperationCrashed(String),
@@ -146,20 +149,20 @@ pub enum EventKind {
         from: usize,
         to: usize,
     },
-    /// Something is wrong with the cluster.
+    /// A problem with the cluster, or any other message that has no variant of its own.
     Finding {
-        /// How important the problem is.
+        /// How important the message is.
         level: Level,
-        /// The droplet, if the problem is about only one.
+        /// The droplet, if the message is about only one.
         droplet: Option<DropletId>,
-        /// The problem and what to do.
+        /// The message, with any advice.
         text: Advice,
     },
     /// A problem no longer exists.
     FindingResolved {
         /// The droplet, if the problem was about only one.
         droplet: Option<DropletId>,
-        /// What is true now.
+        /// A description of the recovered state, such as "web002 is healthy again".
         text: Advice,
     },
     ClockOff(WrongClock),
@@ -167,17 +170,18 @@ pub enum EventKind {
     FewRequestsLeft(Usage),
 }
 
-/// How a process knows of a step of a release.
+/// How a process knows about a step of a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Witness {
-    /// The process has made the step itself.
+    /// The process has run the step itself.
     Actor,
     /// The process has seen a change that such a step would explain.
     Observer,
 }
 
-/// What an event is about, if a step of a recorded incident can state the same fact.
+/// The subject of an event. It is used to recognise events that repeat a step of a recorded
+/// incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Topic {
@@ -186,7 +190,7 @@ pub(crate) enum Topic {
     ReleaseStart,
     /// A step of a release has failed, which is how a rejection is reported.
     ReleaseFailure,
-    /// The end of an attempt that has not got the lock, and is repeated.
+    /// An operation did not get the lock, and will be tried again.
     Postponement,
     /// All droplets wait for something, such as a database.
     Stall,
@@ -211,12 +215,12 @@ impl EventKind {
         NewEvent { topic: topic.or(self.topic()), ..self.into() }
     }
 
-    /// Marks the event as what this operation reports of itself.
+    /// Marks the event as reported by this operation, such as its start or end.
     pub(super) fn of_operation(self, operation: &Nonce) -> NewEvent {
         NewEvent { operation: Some(operation.clone()), ..self.into() }
     }
 
-    /// Reports what another dropscale has done. No other finding has this level.
+    /// Reports what another dropscale process has done, as a finding with `Level::Done`.
     pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: impl Into<Advice>) -> Self {
         Self::Finding { level: Level::Done, droplet, text: text.into() }
     }
@@ -229,7 +233,6 @@ impl EventKind {
         Self::done_elsewhere(droplet, text)
     }
 
-    /// Returns how important the event is.
     pub fn level(&self) -> Level {
         match self {
             Self::Finding { level, .. } => *level,
@@ -260,7 +263,8 @@ impl EventKind {
         }
     }
 
-    /// Returns the topic of an operation's end. That of a problem depends on its findings.
+    /// Returns the topic that follows from the kind alone. The topic of a problem depends on its
+    /// findings, and is set with `about`.
     fn topic(&self) -> Option<Topic> {
         match self {
             Self::OperationEnded { kind: Kind::Deploy, outcome: Outcome::Done(_), .. } => {
@@ -288,7 +292,8 @@ impl EventKind {
         match self {
             Self::Finding { level, .. } => *level == Level::Info,
             Self::OperationPostponed { .. } => true,
-            // A step that stays impossible becomes a finding.
+            // A refused release step is routine. If the step stays impossible, a finding reports
+            // that.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => {
                 kind.is_release_step()
             }
@@ -425,7 +430,8 @@ fn is_worth_logging(refusal: &Refusal) -> bool {
     }
 }
 
-/// Says what autoscaling would do. Its cooldown or pause does not hold a person back.
+/// Describes what autoscaling would do if it were on. A cooldown or a pause is not mentioned,
+/// because neither keeps the user from scaling by hand.
 fn describe_advice(decision: &Decision) -> Advice {
     if decision.action == decision.wanted {
         return advise!("Recommended: {}", decision);
@@ -442,7 +448,8 @@ fn describe_outcome(kind: Kind, outcome: &Outcome) -> Advice {
             return text.to_advice();
         }
         Outcome::Done(text) if !kind.is_named_by_noun() => return text.to_advice(),
-        // The step that rejects a version has done its job, and its text says what has failed.
+        // A step that rejects a version has worked as intended, so do not label it as failed. Its
+        // text says what is wrong with the version.
         Outcome::Failed(text) if kind.is_release_step() => return text.to_advice(),
         Outcome::Done(_) if matches!(kind, Kind::Preempted | Kind::StartDraining) => "is waiting",
         Outcome::Done(_) => "finished",
@@ -475,7 +482,6 @@ impl Event {
         Self { id, at, topic: kind.topic(), kind, count: 1, operation: None, part_of: Vec::new() }
     }
 
-    /// Returns how important the event is.
     pub fn level(&self) -> Level {
         self.kind.level()
     }
@@ -513,8 +519,9 @@ impl ClusterState {
     pub(crate) fn is_ongoing(&self, event: &Event) -> bool {
         match &event.kind {
             EventKind::Finding { droplet, level, .. } => {
-                // Texts cannot be compared, because they contain times. An event without a droplet
-                // is about several, or about none.
+                // Match by droplet and level, because the texts contain times that change. An event
+                // without a droplet is about several droplets or the whole cluster, so it matches
+                // any.
                 self.findings().iter().any(|finding| {
                     let is_same_droplet = droplet.is_none() || finding.droplet == *droplet;
                     is_same_droplet && finding.level() == *level
@@ -530,7 +537,8 @@ impl ClusterState {
         }
     }
 
-    /// Returns how this process knows of a release step, or `None` if the event cannot be one.
+    /// Returns whether this process has run the release step that an event reports, or has only
+    /// observed it. Returns `None` if the event cannot be such a step.
     pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
         let is_unmanaged = |id: &DropletId| {
             let member = self.observation().and_then(|seen| seen.member(*id));

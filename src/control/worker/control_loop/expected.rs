@@ -1,5 +1,5 @@
-//! The cluster as it will be after the running operation, so that a person can confirm the next
-//! change already. The operation that makes that change checks it against the real cluster.
+//! Predicts the cluster after the running operation, so that the user can confirm the next change
+//! without waiting. The operation that makes that change checks it again against the real cluster.
 
 use std::collections::BTreeSet;
 
@@ -61,7 +61,7 @@ impl<'a> ExpectedCluster<'a> {
         Some(expected)
     }
 
-    /// Assumes success for a change that has not started.
+    /// Updates the prediction as if a change that has not started yet had succeeded.
     pub(super) fn finish(&mut self, change: &Change) {
         self.move_droplet(change);
         if let Change::Up(count) = change
@@ -73,7 +73,7 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Returns true if other droplets will serve than in this observation.
+    /// Returns true if the droplets that will serve differ from those that serve in `present`.
     pub fn differs_from(&self, present: &Observation) -> bool {
         let id = |member: &Member| member.droplet.id;
         !self.observation.serving().map(id).eq(present.serving().map(id))
@@ -123,7 +123,8 @@ impl<'a> ExpectedCluster<'a> {
         retry.plan(change, Wish::Change)
     }
 
-    /// Clears the load, which other droplets have carried. Estimates must use the real observation.
+    /// Clears the load readings, because they were measured with a different set of droplets. Load
+    /// estimates must use the real observation.
     fn forget_load(&mut self) {
         self.observation.history.clear();
         self.observation.cluster_readings.clear();
@@ -132,7 +133,8 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Assumes success for the work that tags show, on whichever machine.
+    /// Updates the prediction as if all unfinished work that the tags show had succeeded, whichever
+    /// machine runs it.
     fn finish_observed_work(&mut self, observed: &Observation) {
         self.observation.locks.clear();
         for member in std::mem::take(&mut self.observation.members) {
@@ -160,7 +162,8 @@ impl<'a> ExpectedCluster<'a> {
                 }
             }
         }
-        // A droplet that was out before its reboot is not marked, and stays out.
+        // A rebooting droplet returns to service. One that was detached before its reboot lacks the
+        // tag for that, and stays detached.
         for member in &observed.members {
             if member.is_rolling() && !observed.is_set_aside(member) {
                 self.put_into_service(member.droplet.id, self.health_after_check());
@@ -168,8 +171,8 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Assumes success for a change that takes one droplet out or puts it back. The next change does
-    /// not wait for that droplet's health check.
+    /// Updates the prediction as if a detach or an attach had succeeded. An attached droplet's
+    /// health stays unknown, because the next change does not wait for its health check.
     fn move_droplet(&mut self, change: &Change) {
         match *change {
             Change::Detach(id) => self.take_out(id),
@@ -201,7 +204,9 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Where no droplet has a result, a healthy one would make all others look doubtful.
+    /// Returns the health to assume for a droplet that enters service. It stays unknown if no
+    /// droplet is known to be healthy, because a single healthy one would make all others look
+    /// doubtful.
     fn health_after_check(&self) -> Health {
         let is_known = self.observation.members.iter().any(|it| it.health == Health::Healthy);
         if is_known { Health::Healthy } else { Health::Unknown }
@@ -217,7 +222,8 @@ impl<'a> ExpectedCluster<'a> {
         self.observation.members.iter_mut().find(|member| member.droplet.id == id)
     }
 
-    /// Adds what this process knows before a refresh shows it.
+    /// Updates the prediction with the clones that this process's operation adds or removes, which
+    /// the last refresh may not show yet.
     fn finish_own_work(&mut self, operation: &OperationState) {
         for clone in &operation.clones {
             if matches!(clone.outcome, Some(Outcome::Failed(_) | Outcome::Refused(_))) {

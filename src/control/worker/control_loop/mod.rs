@@ -2,11 +2,15 @@
 //! latest `state` goes out through another. Nothing here knows how that state is displayed.
 //!
 //! - `start` runs one `cluster_task` for each cluster, and one task for the `account`.
-//! - `changes` finds what is worth an `event`, and `outage` decides when to retry a failed refresh.
+//! - `changes` turns what is new in a refresh into an `event`, and `outage` decides when to retry a
+//!   failed refresh.
 //! - `detail` fetches more about the droplet that is shown, as often as `detail_schedule` allows.
-//! - `review` reads what changes rarely, and `shared_cache` shares the metrics with commands.
-//! - `expected` and `substitute` tell the interface what the cluster will look like.
-//! - `series_state` has what the interface shows of its series.
+//! - `review` reads certificates and snapshots now and then, and `shared_cache` shares the metrics
+//!   with commands.
+//! - `start_time` says when a confirmed change would start. `expected` predicts the cluster after
+//!   the running work, and `at_start` plans a change on that prediction.
+//! - `substitute` keeps advice from suggesting a replacement that is not needed.
+//! - `series_state` has the progress of a series, and `records` the cluster's past operations.
 
 pub mod account;
 mod at_start;

@@ -18,7 +18,8 @@ const MAX_UNAUTHORIZED_DELAY: Duration = Duration::from_secs(60);
 /// Shorter outages are not reported, because single requests fail now and then.
 const MIN_REPORTED: Duration = Duration::from_secs(60);
 
-/// The service notifies of an outage after five minutes.
+/// How long into an outage to make one more attempt: just before the service sends its alert, after
+/// five minutes.
 const LAST_TRY_BEFORE_ALERT: Duration = Duration::from_secs(295);
 
 /// Failed refreshes in a row.
@@ -36,7 +37,6 @@ pub struct Outage {
 pub struct Retry {
     /// The time of the first failed refresh of this outage.
     pub since: Timestamp,
-    /// The delay before the next refresh.
     pub delay: Duration,
     /// Whether the error has to be reported, because it differs from the last reported one.
     pub is_new: bool,
@@ -87,7 +87,8 @@ impl Outage {
     }
 }
 
-/// Shortens a delay, so that an outage that has passed is not notified while the next attempt waits.
+/// Shortens a delay, so that an attempt is made just before the outage alert. Otherwise, the alert
+/// could be sent for an outage that has already ended.
 fn before_alert(delay: Duration, outage: Duration) -> Duration {
     if outage.is_zero() || outage >= LAST_TRY_BEFORE_ALERT {
         return delay;

@@ -1,5 +1,5 @@
-//! What every machine knows of the past: the ledger, and the number of droplets that the load balancer
-//! has counted.
+//! The cluster's past as every machine can read it: the ledger of operations, and the number of
+//! serving droplets according to the load balancer's metrics.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ impl ClusterState {
         })
     }
 
-    /// Returns how the number of serving droplets changed before the first refresh, oldest first. The
-    /// samples name no droplet, so they are only worth showing for times without an operation.
+    /// Returns the changes in the number of serving droplets before the first refresh, oldest
+    /// first. Changes that a recorded operation explains are left out, because its entry says more.
     pub(crate) fn earlier_changes(&self, ledger: &Ledger) -> Vec<Event> {
         let mut all: Vec<Event> = changes(self.history.serving_before_start()).collect();
         all.retain(|change| {
@@ -45,13 +45,14 @@ fn may_cause(entry: &Entry, change: &Event) -> bool {
         Progress::Unknown => entry.started_at,
         Progress::Ended(end) => end.at,
     };
-    // A sample also covers some time after its own.
+    // Allow the operation to start shortly after the sample's timestamp, because a sample covers a
+    // period.
     fits && elapsed(change.at, entry.started_at) <= MAX_LAG
         && elapsed(ended_at, change.at) <= SAMPLE_DELAY
 }
 
-/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes
-/// when samples come and go.
+/// Returns an event for each change in the droplet count. Changes are not merged, so that an event
+/// stays the same when old samples are dropped or new ones arrive.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
 fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
     counts.windows(2).filter_map(|pair| {
@@ -62,7 +63,8 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
         }
 
         let at = pair[1].at;
-        // An id from the time in milliseconds is far above the counted ids of ordinary events.
+        // Use the time in milliseconds as the ID. It cannot collide with ordinary events, whose IDs
+        // count up from zero.
         let id = at.as_millisecond().unsigned_abs();
         Some(Event::new(id, at, EventKind::ServingChanged { from, to }))
     })

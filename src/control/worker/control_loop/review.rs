@@ -1,6 +1,6 @@
-//! Reads now and then what no decision needs, but people should know: certificates, sticky sessions,
-//! and the snapshots that a release would delete. These reads run beside the control loop, so the
-//! results have a channel of their own.
+//! Reads now and then what no decision needs, but people should know: certificates, sticky
+//! sessions, and the snapshots that a release would delete. These reads run beside the control
+//! loop, so the results have a channel of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,8 @@ impl SnapshotReading {
     }
 }
 
-/// Follows a control loop on the current runtime, until it ends.
+/// Starts a task that updates the reviews after each refresh of the control loop. The task ends
+/// with that loop.
 pub(crate) fn start_reviews(
     client: Arc<Client>,
     with_snapshots: bool,

@@ -1,4 +1,5 @@
-//! A series that a person has confirmed here, as a screen shows it, and the plan for a new one.
+//! The progress of a series that the user has confirmed in this process, and the preview of a new
+//! one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,22 +21,22 @@ use crate::util::amount::plural;
 /// The running series of this process, or its last one.
 #[derive(Debug, Clone)]
 pub struct SeriesState {
-    /// Counts the series of a cluster.
+    /// A sequence number that distinguishes this series from earlier ones on the same cluster.
     pub(crate) number: u64,
     pub series: RollingSeries,
     /// The number of steps at the start.
     pub(crate) step_count: usize,
-    /// How long a step is expected to take, until the first one has ended.
+    /// The expected duration of a step, which is used until the first step has ended.
     pub(crate) usual_step: Duration,
-    /// When the first step could begin, which is after the extra clones.
+    /// When the steps started, which is after any extra clones were added.
     pub(crate) started_at: Option<Timestamp>,
-    /// When the last step has ended.
+    /// When the most recent step ended.
     pub(crate) advanced_at: Option<Timestamp>,
     /// The running operation, or the last one.
     pub(crate) step: Option<Arc<OperationState>>,
     /// What the series waits for between two operations.
     pub(crate) message: Option<Advice>,
-    /// Whether a person has asked it to stop after its present step.
+    /// Whether the series has been asked to stop after its current step.
     pub(crate) is_halting: bool,
     pub ended_at: Option<Timestamp>,
     pub end: Option<SeriesEnd>,
@@ -43,12 +44,13 @@ pub struct SeriesState {
 
 #[derive(Debug, Clone, Default)]
 pub struct SeriesEnd {
-    /// Why it has ended early, unless a person has stopped it.
+    /// Why the series has ended early. It is `None` if the series was completed, or stopped on
+    /// request.
     pub problem: Option<Advice>,
     /// Whether a release or a rollback of this process has stopped it.
     pub(crate) is_for_release: bool,
     pub(crate) errors: ServerErrors,
-    /// The driver's messages that still matter.
+    /// The driver's messages that should be repeated with the result.
     pub(crate) remarks: Vec<Advice>,
     /// The droplets on which a login has failed, so that nothing was run.
     pub(crate) unreachable: Vec<DropletResult>,
@@ -107,7 +109,8 @@ impl ClusterState {
         self.series.as_deref().filter(|state| state.end.is_none())
     }
 
-    /// Returns true for work of our own series in data from before its end.
+    /// Returns true if `work` belongs to this process's series, and only appears to be running
+    /// because the observation predates the end of that series.
     pub(crate) fn is_of_ended_series(&self, work: &CurrentWork, observation: &Observation) -> bool {
         let Some(state) = self.series.as_deref() else { return false };
         let is_step = state.step.as_ref().is_some_and(|step| step.nonce == work.nonce);
@@ -137,7 +140,8 @@ impl ClusterState {
 
 fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview, Advice> {
     let observation = &input.evaluation.observation;
-    // The series itself only skips these at their turn, because a removal can be taken back.
+    // Leave out the droplets that are being removed, but only in the preview. The series itself
+    // decides when it reaches them, because a removal can still be cancelled.
     let (series, leaving) = &series.without_leaving(observation);
     if series.waiting.is_empty() && !leaving.is_empty() {
         return Err(Advice::join(leaving.iter().cloned(), ". "));
@@ -147,7 +151,8 @@ fn preview(series: &RollingSeries, input: PlanInput<'_>) -> Result<SeriesPreview
     if let Some(shortage) = series.shortage(input) {
         match shortage.plan_addition(input) {
             Ok(addition) => offer = Some(addition),
-            // As in a shell, the load only gets a warning then.
+            // A command on a single droplet may run without extra clones. As on the command line, a
+            // high load then only causes a warning.
             Err(_) if series.is_single_command() && series.plan(None, input).is_ok() => {}
             Err(refusal) => {
                 let why = refusal.explain(observation);

@@ -11,7 +11,7 @@ use crate::control::worker::controller::Controller;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::ForecastMode;
 
-/// Where the metrics of each cluster are kept. Both calls may block for some seconds.
+/// Stores the cached metrics of each cluster. Both methods may block for some seconds.
 pub(crate) trait CacheStore: Send + Sync {
     fn load(&self, spec: &ClusterSpec) -> CachedMetrics;
 

@@ -38,11 +38,10 @@ const RESTART_DELAY: Duration = Duration::from_secs(10);
 
 const WAIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The settings of the control loop.
 pub struct Setup {
     /// The clusters, in the order of the configuration.
     pub clusters: Vec<ClusterSetup>,
-    /// Lets the whole account be watched, too.
+    /// The settings for watching the whole account, or `None` to watch only the clusters.
     pub account: Option<AccountSetup>,
     /// The cluster that is shown first, if any.
     pub focus: Option<usize>,
@@ -55,7 +54,7 @@ pub struct Setup {
     pub nonces: Nonces,
     /// The name by which other machines know this one.
     pub host: Arc<str>,
-    /// Writes the journal, unless it is off.
+    /// Writes the history file, unless that is turned off.
     pub journal_writer: Option<Arc<JournalWriter>>,
     /// How much history is kept at first.
     pub range: Duration,
@@ -63,7 +62,7 @@ pub struct Setup {
     pub live: Option<Arc<dyn LiveSource>>,
     /// Runs the command of a series.
     pub shell: Arc<dyn RemoteShell>,
-    /// Brings changes of the configuration to running work.
+    /// The reloaded settings that running operations pick up.
     pub reloaded: ReloadedSettings,
 }
 
@@ -104,8 +103,8 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Ends the control loop. A running operation releases its lock, so that it can be continued
-    /// immediately. After `longest`, this no longer waits for it.
+    /// Ends the control loop, and waits for at most `longest`. A running operation releases its
+    /// lock, so that another process can resume it immediately.
     pub async fn stop(&self, longest: Duration) {
         self.stop.token().cancel();
         let mut state = self.state.clone();
@@ -120,7 +119,6 @@ impl Handle {
     }
 }
 
-/// The resources that all tasks share.
 pub(super) struct Shared {
     pub cloud: Arc<dyn Cloud>,
     pub hooks: Arc<dyn Hooks>,
@@ -219,7 +217,8 @@ pub(crate) fn start_with_cache(
     Handle { state, commands, stop }
 }
 
-/// Publishes waits for the API's rate limit until the first refreshes end, which then take over.
+/// Publishes whether requests are waiting for the API's rate limit during startup. Once each
+/// cluster has finished its first refresh, the cluster tasks publish that instead.
 async fn report_first_wait(shared: Arc<Shared>) {
     while timeout(WAIT_CHECK_INTERVAL, shared.stopped.cancelled()).await.is_err() {
         let state = Arc::clone(&shared.state.borrow());
@@ -337,8 +336,8 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
     panic.downcast_ref::<&str>().copied().unwrap_or("no message")
 }
 
-/// Forwards commands until the control loop is stopped or all senders are gone. The tasks end with
-/// it.
+/// Forwards commands to the tasks until the control loop is stopped or all senders are gone.
+/// Returning closes the tasks' channels, which ends them.
 async fn forward(
     mut commands: mpsc::Receiver<Command>,
     tasks: Vec<mpsc::UnboundedSender<Command>>,
@@ -375,7 +374,7 @@ fn recipients<'a>(
 ) -> &'a [mpsc::UnboundedSender<Command>] {
     match *command {
         Command::Demo(_) | Command::Show { .. } => &[],
-        // All other clusters lose the focus.
+        // Send this to every task, because all other clusters lose the focus.
         Command::Focus { cluster } => {
             let is_known = cluster < tasks.len() || has_account;
             if is_known { tasks } else { &[] }

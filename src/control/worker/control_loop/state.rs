@@ -50,7 +50,7 @@ pub struct AppState {
     /// Whether the program was started with `--dry-run`.
     pub dry_run: bool,
     pub demo: bool,
-    /// Rises with each change.
+    /// A counter that rises each time the state is published.
     pub generation: u64,
 }
 
@@ -83,25 +83,23 @@ pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
     /// The name of this machine.
     pub(crate) host: Arc<str>,
-    /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
-    /// planned or run.
+    /// The group of droplets, if this is a watched group instead of a configured cluster. `spec`
+    /// then has only a name, and nothing can be planned or run.
     pub(crate) group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now, and with the schedule of those to come.
     pub policy: Arc<Policy>,
-    /// Whether autoscaling is on.
     pub auto: bool,
-    /// The result of the last refresh.
     pub connection: ConnectionState,
     pub history: Arc<PastMetrics>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
-    /// The events, oldest first.
+    /// The most recent events, oldest first.
     pub events: Arc<Vec<Event>>,
     /// The scaling records of all machines, the newest last.
     pub log: Arc<Vec<ScalingRecord>>,
-    /// What the cluster costs this month. Only known for a cluster that someone looks at.
+    /// What the cluster costs this month. It is only calculated while the cluster has the focus.
     pub(crate) bill: Option<Bill>,
     /// Details of the droplet that was inspected last.
     pub detail: Option<Arc<DropletDetail>>,
@@ -115,11 +113,13 @@ pub struct ClusterState {
     pub(crate) metrics_outage: Option<Problem>,
     /// What the control loop has started, and the confirmed changes that wait.
     pub(crate) workload: Workload,
-    /// The clone that this process is replacing. Its reservation only shows at the next refresh.
+    /// The clone that this process is replacing. It is stored here because the replacement's
+    /// reservation only appears at the next refresh.
     pub(crate) being_replaced: Option<DropletId>,
     /// The running series of this process, or its last one.
     pub series: Option<Arc<SeriesState>>,
-    /// The last change that has gained a warning while it waited, and so has not started.
+    /// The last change that was not started because its plan gained a warning while it waited. The
+    /// user has to confirm it again.
     pub(crate) unconfirmed: Option<Arc<WaitingChange>>,
 }
 
@@ -134,7 +134,7 @@ pub(crate) struct GroupReport {
 }
 
 impl ClusterState {
-    /// A cluster that has not been read yet.
+    /// Returns the state of a cluster that has not been read yet.
     pub(super) fn new(spec: Arc<ClusterSpec>, policy: Arc<Policy>, range: Duration) -> Self {
         Self {
             spec,
@@ -192,7 +192,7 @@ impl ClusterState {
         self.workload.queue.changes().next().is_some()
     }
 
-    /// Returns the last confirmed change that waits for its turn, apart from a number of droplets.
+    /// Returns the last change in the queue that waits for its turn, not counting a resize.
     pub(crate) fn waiting_change(&self) -> Option<&WaitingChange> {
         self.workload.queue.others().next_back().map(|entry| &entry.change)
     }
@@ -206,7 +206,7 @@ impl ClusterState {
         self.workload.queue.others().any(|entry| entry.change.droplet() == Some(id))
     }
 
-    /// Returns what the operations will do that are confirmed, and have not started yet.
+    /// Returns the changes of all operations that are confirmed but have not started yet.
     pub(crate) fn waiting_operations(&self) -> impl Iterator<Item = &Change> {
         self.workload.queue.changes().filter_map(WaitingChange::operation).map(|it| &it.change)
     }
@@ -227,8 +227,8 @@ impl ClusterState {
         Some(&self.release_after_snapshot()?.snapshot)
     }
 
-    /// Plans a change that a person may request now. Data from before the end of our last operation
-    /// may still show its lock.
+    /// Plans a manual change on the last observation. The lock of our own last operation is
+    /// ignored, because the observation may predate that operation's end.
     pub fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         let Situation { observation, spec, policy } = self.situation()?;
         let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
@@ -246,7 +246,8 @@ impl ClusterState {
         Some(outlook(&self.evaluation.as_ref()?.decision, self.situation()?))
     }
 
-    /// Returns what [`Self::outlook`] adds to the decision.
+    /// Returns a remark on what autoscaling does next, if [`Self::outlook`] says more than the
+    /// decision does.
     pub(crate) fn remark(&self) -> Option<Advice> {
         self.outlook()?.remark(self.situation()?)
     }
@@ -328,7 +329,8 @@ impl ClusterState {
         self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
     }
 
-    /// Works out the rest of the evaluation again, after a change to this state or to what was observed.
+    /// Works out the rest of the evaluation again, after a change to this state or to what was
+    /// observed.
     pub fn assess(&mut self) {
         if let Some(Evaluation { observation, decision, findings, .. }) = self.evaluation.clone() {
             self.evaluate(&observation, decision, findings);
@@ -347,7 +349,8 @@ impl ClusterState {
         });
     }
 
-    /// Returns what is wrong. Certificates are read apart from the control loop.
+    /// Returns the cluster's problems. The caller passes in the notices about certificates, because
+    /// `review` reads those separately.
     pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
         if let Some(evaluation) = &self.evaluation {
             return evaluation.shown_problems(certificates, self.auto);
@@ -360,12 +363,14 @@ impl ClusterState {
         self.group_report.as_ref().map_or(&[], |report| &report.notices)
     }
 
-    /// Says why the server errors of a group that is only watched are not known, if they are not.
+    /// Explains why the server errors of a watched group are unknown. Returns `None` if they are
+    /// known.
     pub(crate) fn describe_missing_errors(&self) -> Option<&'static str> {
         describe_missing_errors(self.group.as_ref()?, self.observation()?, &self.spec.timing)
     }
 
-    /// Returns true if the load is below its target, and an addition would only be for its peaks.
+    /// Returns true if the average load is below its target, so that a scale-up would only add
+    /// headroom for peaks.
     pub(crate) fn only_lacks_reserve(&self) -> bool {
         let Some(Evaluation { diagnosis, decision, .. }) = &self.evaluation else { return false };
         diagnosis.motive(decision, None) == Motive::MoreReserve
@@ -396,7 +401,7 @@ impl ClusterState {
     }
 }
 
-/// The result of the last refresh.
+/// Whether the cluster could be read at the last refresh.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ConnectionState {
     /// The first refresh is still running.
@@ -426,7 +431,8 @@ impl ConnectionState {
     }
 }
 
-/// Returns the flag that a suggested command needs to select this cluster, after a space.
+/// Returns the `--cluster` flag that a suggested command needs to select this cluster, or no flags
+/// if none is needed.
 pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> CommandFlags {
     let is_needed =
         if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
@@ -471,7 +477,7 @@ impl PastMetrics {
     }
 }
 
-/// More about one droplet.
+/// The details of one droplet that are only fetched while it is inspected.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DropletDetail {
     pub droplet: DropletId,
@@ -486,7 +492,7 @@ pub struct DropletDetail {
 }
 
 impl DropletDetail {
-    /// Details that were not fetched yet.
+    /// Returns the details of a droplet for which nothing has been fetched yet.
     pub fn empty(droplet: DropletId) -> Self {
         Self {
             droplet,
@@ -524,9 +530,8 @@ impl DropletDetail {
 pub enum Quantity {
     /// The free space of each file system.
     FreeDisk,
-    /// The size of each file system.
     DiskSize,
-    /// Kinds of memory.
+    /// Total, unused and cached memory.
     Memory,
     /// Inbound traffic, public and private.
     Inbound,
@@ -538,7 +543,6 @@ pub struct FileSystem {
     /// The directory where it is mounted.
     pub path: String,
     pub used: f64,
-    /// The total space.
     pub size: f64,
 }
 

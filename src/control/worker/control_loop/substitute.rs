@@ -1,5 +1,5 @@
-//! Whether a dead clone still needs a substitute. Autoscaling adds one by itself if the load asks for
-//! it, and a replacement would then buy a second one.
+//! Decides whether advice should still suggest replacing a failed clone. Autoscaling adds a clone
+//! by itself if the load requires one, and a replacement would then pay for a second.
 
 use super::expected::ExpectedCluster;
 use super::state::ClusterState;
@@ -8,8 +8,9 @@ use crate::model::cluster::{Advice, DropletId, Observation, Remedy};
 use crate::model::policy::{LoadEstimate, ScalingAction};
 
 impl ClusterState {
-    /// Returns advice that offers no needless replacement: a removal takes its place if the other
-    /// droplets are enough, and nothing while new ones are on their way.
+    /// Removes a needless replacement from advice. If the other droplets are enough, the advice
+    /// suggests removing the clone instead. If new clones are already being added, it suggests
+    /// neither.
     pub(crate) fn without_second_substitute(&self, advice: &Advice) -> Advice {
         if let Some((rest, &Remedy::Replace(id))) = advice.split_alternative()
             && let Some(observation) = self.observation()
@@ -37,7 +38,8 @@ impl ClusterState {
 
     /// Returns true if a scale-down by one droplet is possible, and would choose this one.
     fn would_remove(&self, id: DropletId, expected: &ExpectedCluster) -> bool {
-        // Even a reboot changes which droplets serve: it may revive this one, or take another out.
+        // Any waiting operation can change the choice. Even a reboot may revive this droplet, or
+        // take another out of service.
         if self.waiting_operations().next().is_some() {
             return false;
         }
@@ -45,7 +47,8 @@ impl ClusterState {
         plan.existing().iter().all(|clone| clone.droplet == id)
     }
 
-    /// The new droplets of a release only take the place of their predecessors, and don't count.
+    /// Returns true if clones are being added, or an addition is waiting. The new droplets of a
+    /// release do not count, because they only replace old ones.
     fn is_adding(&self, observation: &Observation, expected: &ExpectedCluster) -> bool {
         let is_substitute =
             |id: DropletId| observation.member(id).is_none_or(|clone| clone.replaces.is_none());

@@ -1,4 +1,5 @@
-//! Runs the drain command for the clones that finish their jobs, beside refreshes and operations.
+//! Runs `clone.drain` for the clones that are finishing their jobs. The commands run in the
+//! background, so they delay neither refreshes nor operations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +48,8 @@ impl Drains {
         answer == DrainAnswer::Idle
     }
 
-    /// Forgets the commands that have ended, and kills those that these clones do not need.
+    /// Forgets the commands that have ended, and kills those whose clone is powered off or no
+    /// longer in `clones`.
     fn keep_only(&mut self, clones: &[&Member]) {
         self.errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
 
@@ -72,7 +74,8 @@ impl Drains {
 }
 
 impl Controller {
-    /// Starts the command for each finishing clone, unless it still runs for that one.
+    /// Starts the drain command for each clone that is finishing its jobs, unless one is already
+    /// running for that clone.
     pub(crate) fn start_drains(&mut self, observation: &Observation) {
         let clones = clones_to_drain(observation, &self.spec);
         self.drains.record_finished(&self.spec.name);
@@ -106,8 +109,8 @@ impl Controller {
         self.drains.errors.values()
     }
 
-    /// Waits this long for the commands. Returns as soon as all have ended, with true if a clone
-    /// can be removed now.
+    /// Waits until all drain commands have ended, for at most `longest`. Returns true if any clone
+    /// is now idle and can be removed.
     pub(crate) async fn wait_for_drains(&mut self, longest: Duration) -> bool {
         let deadline = Instant::now() + longest;
         let mut is_any_idle = false;

@@ -26,13 +26,15 @@ pub struct Evaluation {
     pub problems: Arc<ProblemList>,
     /// The policy with the limits that apply now.
     pub policy: Arc<Policy>,
-    /// The share of each step's server errors that are unanswered requests.
+    /// For each metric sample, the share of its server errors that are requests without any
+    /// response.
     pub unanswered_shares: Arc<Series>,
-    /// The ruler is calculated on first use, because its marks take dozens of decisions.
+    /// The loads at which autoscaling would add or remove a droplet. They are calculated on first
+    /// use, because finding them takes dozens of simulated decisions.
     pub(crate) ruler: Arc<OnceLock<Option<Ruler>>>,
 }
 
-/// A cluster that has been read and decided on.
+/// The inputs of an `Evaluation`: an observation, and the decision that was made on it.
 pub(crate) struct Decided<'a> {
     pub observation: Arc<Observation>,
     pub diagnosis: LoadDiagnosis,
@@ -94,8 +96,8 @@ impl Evaluation {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
-    /// Returns the problems for an output. A program that `scales_here` acts at once, so nothing is
-    /// overdue.
+    /// Returns the problems to show. If this process scales the cluster itself (`scales_here`), the
+    /// warning about an overdue scale-up is left out, because the process is about to act.
     pub(crate) fn shown_problems(&self, certificates: &[Notice], scales_here: bool) -> ProblemList {
         let problems = ProblemList::clone(&self.problems).with_certificates(certificates);
         if scales_here { problems.without(NoticeKind::Overdue) } else { problems }
@@ -105,7 +107,8 @@ impl Evaluation {
         self.problems.cause()
     }
 
-    /// Returns true if a control loop should read further metrics of the droplets to find the cause.
+    /// Returns true if a control loop should read further metrics of the droplets to find the
+    /// cause.
     pub(crate) fn needs_suspects(&self) -> bool {
         // Skip these metrics in an overload, because retrying failed reads would delay the
         // scale-up.

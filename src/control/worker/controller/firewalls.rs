@@ -1,4 +1,5 @@
-//! Extends the base droplet's firewalls between operations, if that must not wait for an addition.
+//! Extends the base droplet's firewalls to existing clones between operations, so that unprotected
+//! clones do not have to wait for the next scale-up.
 
 use std::time::Duration;
 
@@ -6,12 +7,13 @@ use super::{Controller, upkeep};
 use crate::model::cluster::{FirewallExtension, Observation};
 use crate::model::policy::ScalingMode;
 
-/// The pause after a failure that the next attempt would probably repeat. Each attempt delays a
-/// refresh, and gives clones only some of the firewalls for a moment.
+/// The pause after a failure that is likely to recur. It is long because each attempt delays a
+/// refresh, and briefly leaves the clones behind only some of the firewalls.
 const FAILURE_PAUSE: Duration = Duration::from_mins(15);
 
 impl Controller {
-    /// Puts open clones behind the base droplet's firewalls, if their rules cannot harm visitors.
+    /// Extends the base droplet's firewalls to unprotected clones, unless the firewall rules could
+    /// block visitors.
     pub(in crate::control::worker) async fn protect_open_clones(
         &mut self,
         observation: &Observation,
@@ -46,7 +48,7 @@ impl Controller {
         self.next_extension = self.cloud.clock().now().checked_add(pause).ok();
     }
 
-    /// Returns the pause before the next attempt.
+    /// Makes one attempt to extend the firewalls, and returns the pause before the next one.
     async fn attempt_extension(&mut self, observation: &Observation) -> Duration {
         let short_pause = FirewallExtension::RECHECK_INTERVAL;
         // The observation's firewalls are cached, and someone may have changed them since.
@@ -70,7 +72,8 @@ impl Controller {
         if is_urgent { short_pause } else { FAILURE_PAUSE }
     }
 
-    /// Deletes a marker with nothing left to extend, which would otherwise apply to later firewalls.
+    /// Deletes the tag of an unfinished extension when nothing is left to extend. Otherwise, the
+    /// tag would also trigger the extension of firewalls that are added later.
     async fn delete_needless_marker(&self, observation: &Observation) {
         if let Some(marker) = observation.extension_marker(&self.spec)
             && let Err(error) = self.cloud.delete_tag(&marker).await

@@ -1,8 +1,11 @@
-//! Runs `clone.check` on droplets that already serve, beside refreshes and operations.
+//! Runs `clone.check` in the background on droplets that already serve.
 //!
-//! Until the hook has passed once, it is tried on the witnesses, so that a mistake shows before the first
-//! rush. It is also repeated on each unchecked clone, which loses its mark if it passes. If a clone keeps
-//! failing while a witness passes before and afterwards, the next decision removes it.
+//! Until the hook has passed once, it runs on the reference droplets, which are serving droplets
+//! that should pass it. A broken hook is thus noticed before a scale-up depends on it.
+//!
+//! The hook is also repeated on each clone that has joined without passing it. A clone that passes
+//! loses its unchecked tag. If a clone keeps failing while a reference droplet passes both before
+//! and afterwards, the next decision removes that clone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,28 +22,32 @@ use crate::model::cluster::{
 };
 use crate::model::policy::ScalingMode;
 
-/// How long the hook has to fail on all witnesses to be reported. An overload lets it pass now and then.
+/// How long the hook has to fail on all reference droplets before that is reported. During an
+/// overload, a correct hook can fail for a while, but still passes now and then.
 const TRIAL_TIME: Duration = Duration::from_mins(5);
 
-/// How often a clone has to fail between two passes of a witness. An unreliable hook soon passes once.
+/// How many more times in a row a failing clone has to fail before it is removed. A hook that is
+/// merely flaky is likely to pass one of these runs.
 const FAILURES_TO_REMOVE: usize = 3;
 
-/// The pause before each of those runs, in multiples of `timing.step_poll`.
+/// The pause before each repeated run on a failing clone, in multiples of `timing.step_poll`.
 const POLLS_BETWEEN_RUNS: u32 = 2;
 
-/// A failure is no reason for a removal once it is this old. That happens if autoscaling was off.
+/// Failures older than this no longer justify removing a clone. Results can get this old while
+/// autoscaling is off.
 const MAX_RESULT_AGE: Duration = Duration::from_mins(5);
 
 const PARALLEL_RUNS: usize = 8;
 
-/// What is known about one command of `clone.check`. Dropping this kills its runs.
+/// The results and the running round for the configured `clone.check`. Dropping this kills the
+/// running hooks.
 #[derive(Default)]
 pub(super) struct HookWatch {
     command: Option<HookCommand>,
-    /// Has at most one task.
+    /// The round that is running, if any.
     running: JoinSet<RoundResult>,
     last_round_ended_at: Option<Instant>,
-    /// When the first round ended in which all witnesses failed.
+    /// The end of the first round in which the hook failed on all reference droplets.
     failing_since: Option<Instant>,
     results: HookResults,
 }
@@ -64,7 +71,8 @@ impl HookWatch {
     }
 }
 
-/// Describes a failure for notifications. What the hook has printed may contain a secret.
+/// Describes a failure for notifications. The hook's output is left out, because it may contain a
+/// secret.
 fn without_output(error: &HookError) -> String {
     match error {
         HookError::Failed { code: Some(code), .. } => format!("exit code {code}"),
@@ -73,25 +81,27 @@ fn without_output(error: &HookError) -> String {
     }
 }
 
-/// Returns true if a run of the hook says something about this clone. Work on it can make the hook fail.
+/// Returns true if the hook's result would be meaningful for this clone. An operation in progress,
+/// such as a reboot, can make the hook fail on a good clone.
 fn can_be_checked(clone: &Member) -> bool {
     clone.is_active() && !clone.is_unfinished() && !clone.is_rolling()
 }
 
-/// One pass over the unchecked clones and the witnesses.
+/// One run of the hook over the unchecked clones and the reference droplets.
 struct Round {
     cloud: Arc<ConsistentCloud>,
     hooks: Arc<dyn Hooks>,
     command: HookCommand,
     clones: Vec<Droplet>,
     witnesses: Vec<Droplet>,
-    /// Whether a pass of a witness can count against a clone. During a release, their versions may differ.
+    /// Whether a clone can be blamed for failing while a reference droplet passes. That is not so
+    /// during a release, when the two may run different versions.
     can_compare: bool,
     pause: Duration,
 }
 
 struct RoundResult {
-    /// Whether the hook has passed for any droplet. `None` if none could be asked.
+    /// Whether the hook has passed on any droplet, or `None` if it could not be run on any.
     trial: Option<Result<(), HookError>>,
     failing_clones: Vec<DropletId>,
     ended_at: Instant,
@@ -115,7 +125,8 @@ impl Round {
         RoundResult { trial, failing_clones, ended_at: Instant::now() }
     }
 
-    /// Returns the clones that keep failing, if a witness still passes afterwards.
+    /// Repeats the hook on the failing clones. Returns those that fail every time, provided that a
+    /// reference droplet still passes afterwards.
     async fn confirm_failures(&mut self) -> Vec<DropletId> {
         for _ in 0..FAILURES_TO_REMOVE {
             if self.clones.is_empty() {
@@ -134,7 +145,8 @@ impl Round {
         check_any(&*self.hooks, &self.command, &self.witnesses).await
     }
 
-    /// Runs the hook once on each clone, and only keeps those that fail. Returns true if any has passed.
+    /// Runs the hook once on each clone, and only keeps those that fail. Returns true if any has
+    /// passed.
     async fn check_clones(&mut self) -> bool {
         let clones = std::mem::take(&mut self.clones);
         let runs: Vec<_> = clones.iter().map(|clone| self.check_clone(clone)).collect();
@@ -152,8 +164,8 @@ impl Round {
         has_any_passed
     }
 
-    /// Removes the mark of a clone that passes. That needs no lock, because no operation relies on the
-    /// mark of a clone that has joined.
+    /// Runs the hook on a clone, and removes the unchecked tag if it passes. That needs no lock,
+    /// because no operation relies on this tag once the clone has joined.
     async fn check_clone(&self, clone: &Droplet) -> Result<(), HookError> {
         self.hooks.run_for(CloneCall::check(self.command.clone(), clone)).await.result?;
         if let Err(error) = self.cloud.untag_droplet(UNCHECKED_TAG, clone.id).await {
@@ -181,8 +193,8 @@ impl Controller {
         }
     }
 
-    /// Repeats the hook on the unchecked clones, and waits for it. Returns true if the next evaluation
-    /// will find a clone that keeps failing.
+    /// Repeats the hook on the unchecked clones, and waits for it. Returns true if the next
+    /// evaluation will find a clone that keeps failing.
     pub async fn check_unchecked_clones(&mut self, observation: &Observation) -> bool {
         let Some(round) = self.plan_round(observation) else { return false };
         if round.clones.is_empty() {

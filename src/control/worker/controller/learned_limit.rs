@@ -1,5 +1,5 @@
-//! Keeps the tag of the learned limit equal to what the diagnosis has found. Every machine derives
-//! the same tag from the same samples, so this needs no lock.
+//! Stores the load limit that the diagnosis has learned in a tag, and deletes outdated limits.
+//! Every machine derives the same tag from the same samples, so this needs no lock.
 
 use jiff::Timestamp;
 
@@ -8,7 +8,8 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem};
 use crate::model::policy::LoadDiagnosis;
 
-/// The metric steps between two writes. A retry can wait, as the samples show a limit for hours.
+/// The minimum time between two writes, in metric steps. A retry is not urgent, because the limit
+/// can be derived from the samples for hours.
 const RETRY_STEPS: u32 = 5;
 
 #[derive(Debug, Default)]
@@ -26,7 +27,8 @@ struct TagChange {
 }
 
 impl LimitWriter {
-    /// Remembers what has to be written after an evaluation.
+    /// Compares the learned limit with the stored tags, and remembers the difference for the next
+    /// `write`.
     pub fn compare(
         &mut self,
         diagnosis: &LoadDiagnosis,
@@ -41,7 +43,8 @@ impl LimitWriter {
         if self.next_write.is_some_and(|next| change.at < next) {
             return;
         }
-        // The wait also covers a list of droplets that does not show the write yet.
+        // Also wait after a success, because a stale droplet list would make the write look
+        // missing.
         self.next_write = change.at.checked_add(spec.timing.metrics_step * RETRY_STEPS).ok();
         if let Err(error) = change.write(cloud).await {
             tracing::warn!(cluster = spec.name, "Cannot store the learned limit: {error}");

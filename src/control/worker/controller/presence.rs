@@ -1,4 +1,5 @@
-//! Tells other machines that this one scales a cluster.
+//! Writes this machine's heartbeat: a tag on the base droplet that tells other machines whether
+//! this one scales the cluster.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
 use crate::model::policy::Policy;
 
-/// A single run within this time of the last one writes no tag, as times are shown in minutes.
+/// A single run of `auto` writes no new tag if the last run was this recent, because times are only
+/// shown in minutes.
 const RUN_PRECISION: Duration = Duration::from_secs(60);
 
 /// What a machine announces about its autoscaling.
@@ -21,8 +23,8 @@ pub enum Autoscaling {
     Off,
 }
 
-/// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before
-/// it. After an error, it is tried again with a growing delay.
+/// Writes this machine's heartbeat if it has changed or is due for renewal, and deletes the
+/// previous ones. After an error, further attempts are made with a growing delay.
 pub async fn announce(
     cloud: &dyn Cloud,
     host: &str,
@@ -48,7 +50,8 @@ pub async fn announce(
     }
 }
 
-/// Writes this machine's presence tags. Returns false if they were up to date.
+/// Writes this machine's heartbeat, and the tag of a single run. Returns false if the heartbeat was
+/// up to date and no tag had to be deleted.
 async fn write(
     cloud: &dyn Cloud,
     host: &str,
@@ -70,7 +73,7 @@ async fn write(
 
     let mut outdated_runs: Vec<SingleRun> =
         observation.single_runs(spec).filter(|run| run.host == current.host).collect();
-    // Write the run's tag first, or the presence would look like a service for a moment.
+    // Write the tag of the single run first. A heartbeat without it looks like that of a service.
     if autoscaling == Autoscaling::Once {
         let is_recent =
             |run: &SingleRun| run.at <= current.at && elapsed(run.at, current.at) < RUN_PRECISION;

@@ -1,4 +1,4 @@
-//! Gives a changed configuration to a controller whose work goes on.
+//! Applies a changed configuration to a controller that is in use.
 
 use std::sync::Arc;
 
@@ -6,8 +6,9 @@ use super::Controller;
 use crate::control::worker::ClusterSetup;
 
 impl Controller {
-    /// Starts over with a new observer, because the metrics that it reads depend on the policy. It still
-    /// waits until reads show the earlier writes. Running operations keep their own settings.
+    /// Switches to a new configuration. The observer is replaced, because the metrics that it reads
+    /// depend on the policy, but the record of recent writes is kept. Running operations keep their
+    /// own settings.
     pub(crate) fn reconfigure(&mut self, setup: &ClusterSetup) {
         let new = Self::new(
             Arc::clone(&self.cloud),

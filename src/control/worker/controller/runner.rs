@@ -33,11 +33,11 @@ pub enum Cancellation {
     Reconfigured,
 }
 
-/// Runs the operations of one cluster, and records them in the journal.
+/// Runs the operations of one cluster, and records them in the history file.
 pub struct OperationRunner {
     pub cloud: Arc<dyn Cloud>,
     pub spec: Arc<ClusterSpec>,
-    /// The configured policy.
+    /// The policy as configured, before the schedule and temporary limits are applied.
     pub policy: Arc<Policy>,
     pub nonces: Nonces,
     /// The name of this machine.
@@ -47,7 +47,7 @@ pub struct OperationRunner {
 }
 
 impl OperationRunner {
-    /// Another runner for the same cluster.
+    /// Returns another runner for the same cluster.
     pub fn fork(&self) -> Self {
         Self {
             cloud: Arc::clone(&self.cloud),
@@ -88,14 +88,15 @@ impl OperationRunner {
         self.journal.record_end(kind, droplet, &(self.nonces)(), &Outcome::Refused(text.into()));
     }
 
-    /// Records why a command of several operations has failed between or after them.
+    /// Records a failure of a series or a replacement that happened between its operations, or
+    /// after the last one.
     pub(crate) fn record_failure(&self, kind: Kind, droplet: Option<&Droplet>, why: &Advice) {
         let outcome = Outcome::Failed(advise!("stopped: {}", why).into());
         self.journal.record_end(kind, droplet, &(self.nonces)(), &outcome);
     }
 
-    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,
-    /// and any controller can finish it.
+    /// Runs an operation until it ends. If `stop` is cancelled, the operation releases its lock and
+    /// ends early, so that any controller can resume it.
     pub fn run(
         self,
         operation: Operation,

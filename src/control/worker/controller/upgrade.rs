@@ -1,5 +1,5 @@
-//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal
-//! names them.
+//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but that version's
+//! history file names them.
 
 use crate::control::journal::Journal;
 use crate::control::scaling::{AdoptError, Nonces, adopt, check_adoptable};
@@ -11,15 +11,15 @@ use crate::model::cluster::{ClusterSpec, Droplet, Observation, Role, clone_numbe
 pub(super) enum Upgrade {
     /// There are none left to adopt.
     Complete {
-        /// Whether the cluster has changed.
+        /// Whether this call has adopted any clones.
         has_adopted: bool,
     },
     /// The adoption is not possible now, and is tried again later.
     Delayed,
 }
 
-/// Adopts the clones that the journal names. Each is adopted only once: a person may disown it
-/// later.
+/// Adopts the clones that the history file names. Each clone is adopted only once, because a person
+/// may disown it later.
 pub(super) async fn adopt_former_clones(
     cloud: &ConsistentCloud,
     spec: &ClusterSpec,
@@ -68,7 +68,7 @@ pub(super) async fn adopt_former_clones(
     }
 }
 
-/// Returns the guests that are named like clones, and that could be adopted.
+/// Returns the unmanaged droplets that are named like clones and could be adopted.
 fn adoptable_guests<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Droplet> {
     observation
         .members

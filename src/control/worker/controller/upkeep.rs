@@ -1,5 +1,6 @@
-//! Backs off from the routine tag changes between operations while DigitalOcean refuses them. At
-//! steady load, their failure is the only sign that scaling would fail, too.
+//! Backs off when DigitalOcean refuses the routine tag changes between operations, such as the
+//! heartbeat. The failure is also recorded, because at a steady load it is the only sign that
+//! scaling would fail too.
 
 use crate::control::observe::UnwrittenTags;
 use crate::io::cloud::CloudError;
@@ -15,7 +16,8 @@ pub(super) fn has_failed(observation: &Observation, spec: &ClusterSpec) -> bool 
     observation.current_failure(Work::Upkeep, &spec.timing).is_some()
 }
 
-/// Remembers the result of a change. No other machine has to wait for it, so it stays in memory.
+/// Remembers the result of a routine tag change. The backoff is kept in memory instead of a tag,
+/// because it does not concern other machines.
 pub(super) fn record(
     result: Result<(), &CloudError>,
     unwritten: &UnwrittenTags,

@@ -7,7 +7,8 @@ use crate::control::scaling::OperationState;
 use crate::model::cluster::DropletId;
 
 impl Driver<'_> {
-    /// Follows the clones that an addition has left on their way, and gives it their result.
+    /// Waits for the clones that a scale-up has left to start without the lock, and updates the
+    /// scale-up's `state` with their outcome.
     pub async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), DriverError> {
         let clones = state.on_their_way();
         if clones.is_empty() {
@@ -21,7 +22,8 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Follows the clones of earlier additions. If one of them fails, that is only reported.
+    /// Waits for the clones of earlier scale-ups. A clone that fails is reported, but is not an
+    /// error of this call.
     pub(crate) async fn finish_earlier_additions(
         &mut self,
         clones: Vec<DropletId>,
@@ -44,7 +46,8 @@ impl Driver<'_> {
         end?;
 
         operations.retain(|operation| !operation.was_refused_at_start());
-        // A failure at the start has ended the goal early.
+        // An operation without droplets has failed before it could work on any, which has ended the
+        // goal early.
         if let Some(last) = operations.last()
             && last.droplets().next().is_none()
         {

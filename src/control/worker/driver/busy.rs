@@ -1,10 +1,11 @@
 //! How `reboot`, `run --rolling` and `replace` wait for the operations of others.
 //!
-//! - Before they plan, they only wait for autoscaling, because other work may change what they should
-//!   do. That wait writes no tag, so a scale-up that is due goes first.
-//! - A series that has started waits for any lock, so that a person's short command does not leave a
-//!   cluster half patched.
-//! - All waits before one step share [`LONGEST_WAIT`].
+//! - Before they plan, these commands wait only for autoscaling, because any other work may change
+//!   what the user wants to do. They write no lock request for that wait, so a scale-up that is due
+//!   goes first.
+//! - Once a series has started, it waits for any lock. Otherwise, someone's short command could
+//!   abort the series and leave the cluster half patched.
+//! - All waits before one step are together limited to [`LONGEST_WAIT`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +20,11 @@ use crate::model::policy::Refusal;
 
 pub(crate) const LONGEST_WAIT: Duration = Duration::from_mins(30);
 
-/// How far autoscaling has to get.
+/// The point at which a wait for autoscaling ends.
 #[derive(Clone, Copy)]
 enum Until {
     Unlocked,
-    /// Its new clones have arrived too.
+    /// Autoscaling has released the lock, and its new clones have finished starting.
     Finished,
 }
 
@@ -37,7 +38,7 @@ impl Until {
 }
 
 impl Driver<'_> {
-    /// Returns the cluster at a moment when autoscaling is not busy.
+    /// Waits until autoscaling is not busy, and then evaluates the cluster.
     pub async fn evaluate_after_autoscaling(&mut self) -> Result<Evaluation, DriverError> {
         let started_at = Instant::now();
         let deadline = started_at + self.wait_left();
@@ -60,7 +61,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Runs a confirmed operation, and tries again if autoscaling was faster to take the lock.
+    /// Runs a confirmed operation, and tries again if autoscaling has taken the lock first.
     pub(super) async fn follow_after_autoscaling(
         &mut self,
         goal: &Goal,
@@ -81,7 +82,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             self.attempts.operations.clear();
-            // Lists need a moment to show whose lock it was.
+            // The API needs a moment to show who has taken the lock.
             self.sleep(self.controller.spec.timing.poll).await?;
         }
     }
@@ -110,7 +111,7 @@ impl Driver<'_> {
         LONGEST_WAIT.saturating_sub(self.controller.time_waited)
     }
 
-    /// Waits for autoscaling. At the deadline, only a lock is a reason to refuse.
+    /// Waits for autoscaling. At the deadline, this fails only if the cluster is still locked.
     async fn wait_for_autoscaling(
         &mut self,
         deadline: Instant,

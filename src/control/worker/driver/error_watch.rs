@@ -6,10 +6,11 @@ use crate::control::worker::controller::Controller;
 use crate::model::cluster::{Observation, ReleaseFailure};
 use crate::model::release::{Aftermath, RejectingErrors, find_rise};
 
-/// A rise is measured against the samples of this many steps.
+/// The number of past metric samples that a rise in errors is compared with.
 const COMPARED_STEPS: u32 = 60;
 
-/// A whole sample has arrived this many steps after any moment, or never will.
+/// How many metric steps to wait for a sample from after the rollback. If none has arrived by then,
+/// none will.
 const AFTERMATH_STEPS: u32 = 3;
 
 impl Controller {

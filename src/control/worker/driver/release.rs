@@ -1,5 +1,5 @@
-//! A release from its start to its end, for a caller that waits for it. The service makes the same
-//! steps between scaling.
+//! Runs a release from start to end, for a caller that waits for it. The service runs the same
+//! steps between its scaling operations.
 
 use std::sync::Arc;
 
@@ -51,17 +51,18 @@ impl From<DriverError> for ReleaseError {
     }
 }
 
-/// The end of a release for its caller.
+/// How a release has ended, as reported to its caller.
 #[derive(Debug)]
 pub struct ReleaseEnd {
-    /// Whether users get the version that was asked for.
+    /// `Ok` if the cluster now serves the requested version.
     pub result: Result<(), ReleaseError>,
     /// The cluster as it was last known.
     pub observation: Option<Observation>,
 }
 
 impl Controller {
-    /// Chooses the snapshots that a release may delete. If the account cannot be read, none.
+    /// Chooses the snapshots that a release may delete. None are chosen if the account cannot be
+    /// read.
     pub async fn plan_deletions(
         &mut self,
         deployment: &Deployment,
@@ -76,8 +77,8 @@ impl Controller {
         }
     }
 
-    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is
-    /// cancelled. `say` gets what happens.
+    /// Starts or continues a release, and runs its steps until it has ended or `stop` is cancelled.
+    /// Progress messages go to `say`.
     pub async fn release(
         &mut self,
         confirmed: &ConfirmedRelease,
@@ -120,7 +121,8 @@ impl Driver<'_> {
         end?;
 
         if let Some(Outcome::Failed(text)) = outcome {
-            // The caller reports what the failure has left behind.
+            // Read the cluster again, so that the caller can report what the failure has left
+            // behind.
             self.read_droplets().await?;
             return Err(match self.denial() {
                 Some(error) => ReleaseError::Unauthorized(error),
@@ -138,7 +140,8 @@ impl Driver<'_> {
             && let Ok(ReleaseStart::Write(after)) =
                 deployment.check(seen, spec, &policy.in_force(seen))
         {
-            // A late response from before the start would say that the release has ended.
+            // Note the release, so that a stale read from before its start is not mistaken for its
+            // end.
             self.note_release(&after);
             self.observation = Some(after.into());
         }

@@ -1,5 +1,6 @@
-//! Keeps a tag alive while work goes on: the reservation of a series, or the tag of a person who waits
-//! for the lock. The tag is renewed in the background, so it expires if this process dies.
+//! Keeps a tag alive while work is in progress: either the reservation of a series, or the lock
+//! request of a waiting change. The tag is renewed in the background, and expires if this process
+//! dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub enum TagKind {
 }
 
 impl TagKind {
-    /// Returns when to renew the tag: early enough to allow for retries and for stale lists.
+    /// Returns when to renew the tag: early enough to allow for retries and for stale reads.
     fn time_to_renewal(self) -> Duration {
         match self {
             Self::Reservation => Reservation::LIFETIME / 3,
@@ -40,7 +41,7 @@ impl TagKind {
     }
 }
 
-/// Writes and renews the tag of this process.
+/// A reservation or a lock request that this process writes and renews.
 pub(crate) struct RenewedTag {
     kind: TagKind,
     cloud: Arc<dyn Cloud>,
@@ -51,7 +52,7 @@ pub(crate) struct RenewedTag {
     pub nonce: Nonce,
     host: Arc<str>,
     stop: CancellationToken,
-    /// Ends the tag, even if its work goes on.
+    /// Cancelling this deletes the tag, even if the work is still running.
     pub ended: CancellationToken,
     /// The tags that may exist, oldest first.
     tags: Vec<String>,
@@ -59,7 +60,8 @@ pub(crate) struct RenewedTag {
 }
 
 impl Driver<'_> {
-    /// Starts a series, and returns its reservation, which is not written yet.
+    /// Marks the start of a series or a replacement, and returns its reservation. The tag is not
+    /// written yet.
     pub(crate) async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
         self.is_series = true;
         let observation = loop {
@@ -169,7 +171,7 @@ impl RenewedTag {
     async fn write(&self, tag: &str) -> Result<(), CloudError> {
         self.cloud.add_tag(tag, self.base).await?;
         if let Some(clone) = self.clone {
-            // This fails once the clone has been deleted.
+            // Ignore errors, because tagging fails once the replacement has deleted the clone.
             let _ = self.cloud.tag_droplet(tag, clone).await;
         }
         Ok(())

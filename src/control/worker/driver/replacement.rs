@@ -1,7 +1,8 @@
-//! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
-//! Nothing records that they belong together, so a kill between them leaves both clones.
-//! If server errors rise with the new clone, the scale-down removes that one instead.
-//! For a clone that was taken out, the person may have confirmed only the scale-down.
+//! Replaces one clone with two operations: a scale-up, and then a scale-down of the old clone. No
+//! tag links the two, so both clones remain if the process is killed between them.
+//!
+//! If server errors rise with the new clone, the scale-down removes the new clone instead. If the
+//! old clone was detached, the user may have confirmed only the scale-down.
 
 use std::sync::Arc;
 
@@ -30,7 +31,6 @@ pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Replacement {
-    /// The clone that is replaced.
     pub droplet: Droplet,
     /// Whether the confirmed plan removes the old clone before the new one is added.
     pub(crate) may_remove_first: bool,
@@ -39,9 +39,11 @@ pub struct Replacement {
     /// Whether the confirmed plan adds no clone.
     pub only_deletes: bool,
     has_ended_protection: bool,
-    /// Whether the new clone has failed a test that only came after the removal of the old one.
+    /// Whether the new clone has failed the check for server errors after the old clone was already
+    /// removed.
     has_failed_late_test: bool,
-    /// The new clone, from its passing the health check until it is removed again.
+    /// The new clone. It is set once the clone passes its health check, and cleared if the clone is
+    /// removed again.
     pub added: Option<Droplet>,
     fate: Fate,
     pub(crate) operations: Vec<OperationState>,
@@ -53,7 +55,8 @@ pub struct Replacement {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Present,
-    /// The clone was out when its deletion was confirmed, and somebody has put it back since.
+    /// The clone was detached when its deletion was confirmed, but someone has attached it again
+    /// since.
     PutBack,
     /// The clone stays, because the responses have not shown that the new one works.
     Kept,
@@ -88,7 +91,8 @@ impl Replacement {
         self.fate == Fate::Preferred
     }
 
-    /// Refuses if the person has confirmed the deletion of a clone that was out, and it no longer is.
+    /// Refuses if the user has confirmed the deletion of a detached clone, and that clone has been
+    /// attached again since.
     fn require_still_out(&mut self, clone: &Droplet) -> Result<(), DriverError> {
         if !self.may_end_protection || clone.has_tag(DETACHED_TAG) {
             return Ok(());
@@ -113,7 +117,7 @@ impl Replacement {
         Ok(())
     }
 
-    /// Says what has become of both clones, and how to do the rest.
+    /// Describes what has become of both clones, and how the user can finish the replacement.
     pub(crate) fn describe(&self, observation: Option<&Observation>) -> Message {
         let old = &self.droplet.name;
         if self.fate == Fate::RemovedByRival {
@@ -198,8 +202,9 @@ impl Replacement {
 }
 
 impl Driver<'_> {
-    /// Adds a clone, and removes the named one only if the new one works. Without room, and only if
-    /// that was confirmed, it removes first.
+    /// Adds a new clone, and removes the old one only if the new one works. If the limits leave no
+    /// room for another clone, the old one is removed first, provided that the user has confirmed
+    /// that.
     pub async fn replace_clone(
         &mut self,
         replacement: &mut Replacement,
@@ -239,7 +244,8 @@ impl Driver<'_> {
                 return Ok(());
             }
         }
-        // The jobs of a queue worker can take hours, and there is no next step to keep room for.
+        // Wait for the removal after the reservation has ended. A queue worker's jobs can take
+        // hours, and no further step needs the reservation.
         self.finish_removal(replacement).await
     }
 
@@ -270,7 +276,8 @@ impl Driver<'_> {
         begin: StepSink<'_>,
     ) -> Result<(), DriverError> {
         let evaluation = self.evaluate_when_idle().await?;
-        // A clone that was still on its way may have failed during that wait.
+        // If the old clone was still starting, it may have failed and been removed during that
+        // wait.
         let is_gone = evaluation.observation.member(replacement.droplet.id).is_none();
         if is_gone && replacement.droplet.pending().is_some() {
             replacement.fate = Fate::Removed;
@@ -296,7 +303,8 @@ impl Driver<'_> {
             if self.is_serving(replacement.droplet.id) {
                 Box::pin(self.test_new_clone(replacement, begin)).await?;
             } else {
-                // There is nothing to lose, and the old clone may be the cause of any errors.
+                // The old clone does not serve, so remove it before the check. No capacity is lost,
+                // and the old clone may itself be causing errors.
                 begin(&plan.removal);
                 self.start_removal(replacement, Purpose::RemoveReplaced).await?;
                 return Box::pin(self.test_after_removal(replacement)).await;
@@ -306,7 +314,8 @@ impl Driver<'_> {
         self.start_removal(replacement, Purpose::RemoveReplaced).await
     }
 
-    /// Fails unless the responses allow the old clone to go.
+    /// Checks whether server errors have risen with the new clone, and fails if the old clone has
+    /// to stay. After a lasting rise, the new clone is removed again.
     async fn test_new_clone(
         &mut self,
         replacement: &mut Replacement,
@@ -324,8 +333,8 @@ impl Driver<'_> {
         Err(error)
     }
 
-    /// Fails unless the responses show that the new clone works. The old one is gone, so the new one
-    /// stays in any case.
+    /// Fails unless the responses show that the new clone works. The old one is gone, so the new
+    /// one stays in any case.
     async fn test_after_removal(
         &mut self,
         replacement: &mut Replacement,
@@ -432,8 +441,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Ends the protection that `detach` has added. The clone stays out, and the removal has all its
-    /// usual checks.
+    /// Removes the protection that `detach` has added. The clone stays detached, and its removal
+    /// still goes through all the usual checks.
     async fn end_protection(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
         self.is_current = false;
         let cloud = Arc::clone(self.controller.runner().observer.cloud());
@@ -442,7 +451,8 @@ impl Driver<'_> {
             DriverError::StepFailed(Outcome::Failed(text.into()))
         };
 
-        // A person may have put it back and protected it since, which lists show late.
+        // Read the droplet itself, because the list may not show yet that someone has attached and
+        // protected it again.
         let clone = cloud.droplet(replacement.droplet.id).await.map_err(failed)?;
         replacement.require_still_out(&clone)?;
         if clone.is_protected_by_detach() {
@@ -465,7 +475,8 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Adds the new clone, unless autoscaling has been faster to use the place of the old one.
+    /// Adds the new clone after the old one was removed. If autoscaling has already filled the free
+    /// place, its clone counts as the replacement.
     async fn fill_free_place(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
         let Some(earlier) = self.observation.clone() else { return Err(DriverError::Stopped) };
         let error = match self.add_clones(1, &mut replacement.operations).await {
@@ -492,7 +503,8 @@ impl Driver<'_> {
     }
 }
 
-/// Names the clone by its ID, because a later clone can get the same name.
+/// Returns the command that removes a clone. It uses the ID, because a later clone can get the same
+/// name.
 fn removal_command(clone: &Droplet) -> ShellCommand {
     advice::command(["down", &clone.id.to_string()])
 }

@@ -1,4 +1,5 @@
-//! Waits between two operations until the responses show whether the first one has broken a droplet.
+//! Waits between two operations until the load balancer's responses show whether the first one has
+//! broken a droplet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,8 @@ impl Driver<'_> {
         }
 
         let end = Box::pin(self.wait_for_responses(watch, &observation)).await;
-        // The newest sample can be fine only because the suspect has left.
+        // Report an earlier rise even if the newest sample is fine, because the suspect droplet may
+        // simply have left the load balancer.
         let has_failed_for_rise = end.is_err() && watch.has_seen_rise();
         self.server_errors =
             Some(if has_failed_for_rise { ServerErrors::Risen } else { watch.server_errors() });
@@ -42,8 +44,9 @@ impl Driver<'_> {
         end
     }
 
-    /// Reads the responses once after an addition, and describes a rise in errors. It neither waits nor
-    /// fails, because in a rush the next addition is the cure.
+    /// Reads the responses once after a scale-up, and describes any rise in errors. This neither
+    /// waits nor fails, because an overload also causes errors, and the next scale-up must not be
+    /// held up.
     pub(crate) async fn find_rise_with_addition(
         &mut self,
         addition: &OperationState,
@@ -74,7 +77,8 @@ impl Driver<'_> {
             let mut reading = self.read_responses(watch, observation).await?;
             let may_be_outdated = awaited.is_some() && reading == Reading::Fine;
             if may_be_outdated || matches!(reading, Reading::Unknown | Reading::Untested) {
-                // This outlasts an outage of the API, after which there are further samples.
+                // This call waits out an API outage, so read the responses again afterwards for
+                // newer samples.
                 self.require_still_serving(watch).await?;
                 if !watch.has_droplets() {
                     return Ok(());
@@ -101,7 +105,8 @@ impl Driver<'_> {
                 }
                 Reading::AwaitsSample | Reading::AwaitsEndOfRise => {}
             }
-            // The share of errors changes with each sample, which is no reason to repeat it.
+            // Report each kind of wait once, although the error rate in its message changes with
+            // each sample.
             if awaited.replace(reading) != Some(reading) {
                 (self.say)(
                     &Advice::from(watch.describe_wait(observation))
@@ -125,7 +130,8 @@ impl Driver<'_> {
         .await
     }
 
-    /// Reads the cluster once, also after a stop, so that the result can say where each droplet is.
+    /// Reads the cluster once, even after a stop, so that the final message can give the state of
+    /// each droplet.
     async fn read_for_result(&mut self) -> Option<Arc<Observation>> {
         let request = Box::pin(self.controller.observer.read_with_health_if_possible());
         let current = Arc::new(unless_overdue(&self.stop.now, request).await?.ok()?);

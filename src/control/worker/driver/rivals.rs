@@ -1,5 +1,6 @@
-//! Lets only one replacement work on a clone. Each puts its reservation on that clone, and only starts when
-//! it sees its own reservation there and no other. If two see each other, the lower nonce goes first.
+//! Makes sure that only one replacement works on a clone. Each replacement tags the clone with its
+//! reservation, and starts only when it sees its own reservation there and no other. If two
+//! replacements see each other, the one with the lower nonce goes first.
 
 use tokio::time::Instant;
 
@@ -17,7 +18,8 @@ pub(super) enum Precedence {
 }
 
 impl Driver<'_> {
-    /// Waits while other replacements have reserved a clone. `own` is the nonce of our reservation, if it is written.
+    /// Waits while other replacements have reserved a clone. `own` is the nonce of our reservation,
+    /// if it is written.
     pub(super) async fn wait_for_rivals(
         &mut self,
         clone: DropletId,
@@ -29,7 +31,8 @@ impl Driver<'_> {
         loop {
             let Some(observation) = self.read_droplets().await? else { continue };
             let Some(member) = observation.member(clone).filter(|it| !it.is_draining()) else {
-                // Without a rival, the plan says why the clone cannot be replaced.
+                // The clone is gone or being removed. If no other replacement has done that,
+                // continue, so that planning reports why the clone cannot be replaced.
                 return Ok(if has_had_rival { Precedence::Done } else { Precedence::Ours });
             };
 
@@ -38,7 +41,9 @@ impl Driver<'_> {
                 .filter(|reservation| reservation.applies(observation.at))
                 .partition(|reservation| Some(&reservation.nonce) == own);
             let Some(rival) = theirs.iter().min_by_key(|reservation| &reservation.nonce) else {
-                // A list that shows our reservation also shows every earlier one.
+                // Wait until a read shows our own reservation, because that read also shows every
+                // earlier one. Continue without it once stale reads can no longer explain its
+                // absence.
                 let may_be_late = started_at.elapsed() < spec.timing.longest_lag();
                 if own.is_none() || !ours.is_empty() || !may_be_late {
                     return Ok(Precedence::Ours);

@@ -11,11 +11,12 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 
-/// How often a step is tried if other operations keep taking the lock first.
+/// The maximum number of attempts at a step if other operations keep taking the lock first.
 const MAX_ATTEMPTS: u32 = 5;
 
 impl Driver<'_> {
-    /// Lets the operations of a series record which step they are. A single step needs no number.
+    /// Starts numbering the steps of a series, so that each operation records its position. A
+    /// series with a single step is not numbered.
     pub(crate) fn start_counting(&mut self, total: usize, series: &Nonce) {
         if total > 1 {
             let started_at = self.controller.cloud.clock().now();
@@ -30,8 +31,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Adds clones, and returns them once they have proved that they work. `operations` gets what
-    /// this has run.
+    /// Adds clones, and returns them once they are known to work. The operations that this runs are
+    /// appended to `operations`.
     pub async fn add_clones(
         &mut self,
         count: usize,
@@ -45,7 +46,8 @@ impl Driver<'_> {
                 break state;
             }
         };
-        // The clones are billed by now, and may have nobody else to put them into service.
+        // Finish the addition even if the series is asked to stop. The clones are already billed,
+        // and there may be no other process to put them into service.
         self.is_ending_step = true;
         let end = self.finish_addition(&mut state).await;
         self.is_ending_step = false;
@@ -57,7 +59,8 @@ impl Driver<'_> {
         self.wait_until_proven(&clones).await
     }
 
-    /// Waits for what outlasts an operation, such as the jobs of a queue worker.
+    /// Waits for work that continues after an operation has ended, such as the jobs of a queue
+    /// worker.
     pub(crate) async fn finish_step(
         &mut self,
         droplets: Vec<DropletId>,
@@ -72,7 +75,8 @@ impl Driver<'_> {
         end
     }
 
-    /// Waits until new clones are known to work. Their addition may have had no health result.
+    /// Waits until new clones are known to work. A scale-up can end before a health check result is
+    /// available.
     pub(crate) async fn wait_until_proven(
         &mut self,
         clones: &[DropletId],
@@ -107,8 +111,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Runs a step on the cluster as it was just read. Returns the last operation that this took,
-    /// or `None` if another operation was faster and it is time for the next attempt.
+    /// Runs a step, given a fresh observation, and returns the step's last operation. Returns
+    /// `None` if another operation took the lock first, in which case the caller should try again.
     pub(crate) async fn try_step(
         &mut self,
         operation: &Operation,

@@ -1,7 +1,8 @@
 //! The two ways to stop a driver.
 //!
-//! A running operation only obeys `now`, also if it is the recovery of somebody else's work. Every wait
-//! and every start of an operation obeys `after_step`, unless it belongs to the end of a step.
+//! Only `now` interrupts a running operation, including the recovery of another process's work.
+//! `after_step` ends waits and prevents further operations, except for those that complete the
+//! current step.
 
 use tokio_util::sync::CancellationToken;
 
@@ -11,7 +12,8 @@ use super::Driver;
 pub(crate) struct StopRequest {
     /// Interrupts the running operation.
     pub now: CancellationToken,
-    /// Lets the present step end, and keeps any other from starting. `now` cancels this too.
+    /// Lets the current step finish, and prevents further steps. Cancelling `now` cancels this
+    /// token too.
     pub after_step: CancellationToken,
 }
 

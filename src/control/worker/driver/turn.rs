@@ -17,8 +17,8 @@ use crate::util::text::capitalize;
 pub(crate) const REFRESHES_FOR_AUTOSCALING: u32 = 2;
 
 impl Driver<'_> {
-    /// Leaves the lock free after a step. The machine that scales may see a need that this one
-    /// cannot, because it has live samples or other targets.
+    /// Leaves the lock free for a while after a step, so that autoscaling can act. The machine that
+    /// scales may see a need that this one cannot, because it has live samples or other targets.
     pub(crate) async fn yield_to_autoscaling(&mut self) -> Result<(), DriverError> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
@@ -27,7 +27,7 @@ impl Driver<'_> {
         self.sleep(interval * REFRESHES_FOR_AUTOSCALING).await
     }
 
-    /// Waits until these droplets may be taken out, and returns the cluster at that time.
+    /// Waits until the cluster can spare these droplets, and returns the cluster at that time.
     pub(crate) async fn wait_for_turn(
         &mut self,
         droplets: &[DropletId],
@@ -59,7 +59,7 @@ impl Driver<'_> {
                     self.remark("Metrics are missing, so an overload may go unnoticed");
                     return Ok(evaluation.observation);
                 }
-                // Missing metrics do not end an overload.
+                // After an overload, missing metrics are no evidence that it has ended.
                 Turn::Unmeasured | Turn::AwaitSamples => {
                     "Waiting for new samples of the load".to_owned()
                 }
@@ -74,7 +74,7 @@ impl Driver<'_> {
                 }
             };
 
-            // The wait goes on for as long as the cluster keeps growing.
+            // The timeout restarts whenever the cluster grows.
             if grown_at.elapsed() >= PATIENCE + self.controller.policy.scaling_interval {
                 let Some(load) = last_overload else { return Ok(evaluation.observation) };
                 let overload = Overload::new(load, Obstacle::Overdue, droplets, situation);
@@ -85,7 +85,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Warns once, because the numbers differ a little with each step.
+    /// Warns about the load once per series. The text would otherwise repeat at each step, with
+    /// slightly different numbers.
     fn warn_of_load(&mut self, warning: &str) {
         if !self.has_warned_of_load {
             self.has_warned_of_load = true;
@@ -106,7 +107,8 @@ impl Driver<'_> {
             match unless_stopped(&self.wait_token(), self.controller.evaluate()).await? {
                 Ok(evaluation) if evaluation.observation.lock().is_none() => {
                     let observation = &evaluation.observation;
-                    // No other machine has finished these additions.
+                    // New clones are waiting to be put into service, and no other machine has done
+                    // that yet.
                     if observation.is_arrival_due() {
                         let clones =
                             observation.next_to_recover().iter().map(|it| it.droplet.id).collect();
@@ -125,7 +127,8 @@ impl Driver<'_> {
                 }
                 Ok(_) => self.sleep(self.controller.spec.timing.step_poll).await?,
                 Err(error) => {
-                    // Use a separate timer, because successful reads reset the driver's own.
+                    // Use a separate timer, because the successful read at the top of this loop
+                    // resets `unread_since`.
                     super::check_patience(&mut failing_since, error.explain().into())?;
                     self.wait_after_error(error).await?;
                 }

@@ -1,5 +1,5 @@
-//! Both sides of a preemption: the person who asks for it, and the round of
-//! autoscaling that continues afterwards.
+//! Both sides of a preemption: the urgent command that requests the lock, and the run of
+//! autoscaling that gives it up and resumes afterwards.
 
 use std::mem;
 
@@ -41,20 +41,21 @@ impl Driver<'_> {
         let kind = TagKind::WaitingPerson(change.urgency());
         let waiting_tag =
             RenewedTag::new(kind, &self.controller.runner(), base, self.stop.now.clone());
-        // End the tag with the lock, because it would also keep new clones from joining.
+        // Delete the lock request as soon as the change releases the lock, because the request also
+        // keeps new clones from joining.
         self.unlocked = waiting_tag.ended.clone();
         waiting_tag.during(self.take_next_turn(goal, wait)).await
     }
 
-    /// Finishes the interrupted `up` that a take-out has passed, because the cluster needs its clones more
-    /// than before. Any other unfinished addition is only reported.
+    /// Finishes an interrupted `up` that a detach has overtaken, because the cluster now needs
+    /// those clones even more. Any other unfinished addition is only reported.
     pub(super) async fn finish_passed_addition(&mut self) {
         let Some(result) = self.result_of_take_out_before_up() else {
             return self.report_unattended_clones();
         };
         (self.say)(&advise!("{}. Resuming an earlier operation", result));
 
-        // The command's result remains that of the take-out, whatever becomes of the recovery.
+        // The command reports the result of the detach, whether or not the recovery succeeds.
         let earlier = mem::take(&mut self.attempts);
         let last_end = self.last_end.take();
         self.is_current = false;
@@ -79,7 +80,8 @@ impl Driver<'_> {
         Some(result.to_advice())
     }
 
-    /// Names the clones that an urgent change has passed, unless a service is going to finish them.
+    /// Reports the unfinished clones that an urgent change has overtaken, unless a running service
+    /// will finish them.
     fn report_unattended_clones(&mut self) {
         let Some(observation) = self.observation.clone() else { return };
         let clones: Vec<&Member> =
@@ -94,7 +96,8 @@ impl Driver<'_> {
         ));
     }
 
-    /// Waits for the new or returning droplets that the minimum needs.
+    /// Waits for the new or returning droplets without which the change would take the cluster
+    /// below its minimum.
     async fn wait_for_needed_droplets(
         &mut self,
         goal: &Goal,
@@ -115,7 +118,8 @@ impl Driver<'_> {
             self.attempts.operations.clear();
             self.pause_before_next_read().await?;
 
-            // The minimum only counts a clone that has a good result.
+            // Read the health checks too, because a clone only counts towards the minimum once it
+            // has passed.
             let read =
                 unless_stopped(&self.wait_token(), self.controller.observer.read_with_health())
                     .await?;
@@ -130,7 +134,8 @@ impl Driver<'_> {
         self.sleep(self.observation.as_deref().map_or(step_poll, interval)).await
     }
 
-    /// Retries until the change gets the lock, which older versions can take in spite of the tag.
+    /// Retries until the change gets the lock. Older versions ignore the lock request, and can take
+    /// the lock first.
     async fn take_next_turn(&mut self, goal: &Goal, mut wait: LockWait) -> Result<(), DriverError> {
         loop {
             self.attempts.operations.clear();
@@ -151,7 +156,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Answers a question about the cluster, which is only read again if something has happened.
+    /// Calls `question` with the current state of the cluster. The cluster is only read again if
+    /// the last observation is no longer fresh.
     pub(super) async fn ask<T>(
         &mut self,
         goal: &Goal,
@@ -171,7 +177,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Finishes the clones of the last operation, and gives it their result.
+    /// Finishes the clones of a preempted scale-up, and updates that operation's result with their
+    /// outcome.
     pub(super) async fn resume_after_preemption(&mut self) -> Result<(), DriverError> {
         let Some(mut addition) = self.attempts.operations.pop() else { return Ok(()) };
         let earlier = mem::take(&mut self.attempts);

@@ -1,11 +1,13 @@
-//! A series reboots droplets, or runs a command on them, one batch after another and outside the load
-//! balancer. The commands and the interface only show it.
+//! A series reboots droplets or runs a command on them, one batch after another, while each batch
+//! is out of the load balancer. The logic is all here, and the commands and the interface only
+//! display it.
 //!
-//! - `plan` says what a series would do, and whether the cluster can spare its droplets. It has no I/O.
-//! - `run` is the loop, and `result` describes how far it has come.
+//! - `plan` says what a series would do, and whether the cluster can spare its droplets. It has no
+//!   I/O.
+//! - `run` is the loop, and `result` describes how far the series has come.
 //! - `started` keeps a command from running twice on a droplet.
-//! - `temporary_clone` keeps the minimum meanwhile.
-//! - `remote` runs a command on droplets, and `output` shows what it has written.
+//! - `temporary_clone` adds a clone that keeps the cluster at its minimum during the series.
+//! - `remote` runs a command on droplets, and `output` formats what the command has printed.
 
 mod output;
 mod plan;
@@ -59,7 +61,7 @@ impl RollingWork {
     }
 }
 
-/// A droplet of a series, which keeps its name after it is gone.
+/// A droplet in a series. The name is stored, so that it can be shown after the droplet is deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeriesDroplet {
     pub id: DropletId,
@@ -75,7 +77,7 @@ impl From<&Droplet> for SeriesDroplet {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SkippedDroplet {
     pub droplet: SeriesDroplet,
-    /// The end of a sentence that starts with the name.
+    /// Why the droplet is skipped, worded to follow its name, such as "is off".
     pub reason: &'static str,
 }
 
@@ -90,11 +92,11 @@ impl SkippedDroplet {
 pub enum ExtraClones {
     /// These clones stay afterwards.
     Lasting(usize),
-    /// One clone is removed again after a success.
+    /// One clone is added, and removed again if the series succeeds.
     Temporary,
 }
 
-/// What suggests that a step has broken its droplet, so that going on could break the next one.
+/// A sign that a step has broken its droplet, so that continuing could break the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Damage {
     RisenErrors,
@@ -106,20 +108,21 @@ enum Damage {
 pub struct RollingSeries {
     pub work: RollingWork,
     pub extra_clones: Option<ExtraClones>,
-    /// The droplets that are left. Those of a step that fails stay at the front, unless a command was
-    /// started on them.
+    /// The droplets that are still to do. After a failed step, its droplets stay at the front,
+    /// unless the command was already started on them.
     pub waiting: VecDeque<SeriesDroplet>,
     pub done: Vec<SeriesDroplet>,
-    /// The droplets on which a command was started, in a step that has not succeeded for them.
+    /// The droplets on which the command was started, but whose step has not succeeded.
     pub(crate) doubtful: Vec<DoubtfulDroplet>,
     pub(crate) skipped: Vec<SkippedDroplet>,
     /// The reboots so far.
     pub(crate) operations: Vec<OperationState>,
-    /// The reboot, or the recovery before it, that has ended the series.
+    /// The failed reboot that has ended the series, or the failed recovery that had to run before
+    /// it.
     pub failed: Option<OperationState>,
     pub(crate) temporary_clone: Option<TemporaryClone>,
     damage: Option<Damage>,
-    /// Whether the extra clones serve, so that the steps have begun.
+    /// Whether the steps have started, which happens once any extra clones serve.
     has_started: bool,
     results: SharedResults,
 }
@@ -142,7 +145,8 @@ impl RollingSeries {
         }
     }
 
-    /// Returns the series for droplets that were chosen earlier, in their order.
+    /// Creates a series for droplets that were chosen earlier, in the given order. Droplets that no
+    /// longer exist are skipped.
     pub(crate) fn line_up(
         work: RollingWork,
         chosen: &[SeriesDroplet],
@@ -171,7 +175,8 @@ impl RollingSeries {
         }
     }
 
-    /// Names the droplets that a series of all droplets leaves out, before those that it skips.
+    /// Lists the droplets that a series over the whole cluster leaves out as skipped: unmanaged
+    /// droplets, and those that were added after `chosen` was confirmed.
     pub(crate) fn name_others(&mut self, chosen: &[SeriesDroplet], observation: &Observation) {
         let skipped = std::mem::take(&mut self.skipped);
         let chosen: BTreeSet<DropletId> = chosen.iter().map(|droplet| droplet.id).collect();
@@ -189,7 +194,7 @@ impl RollingSeries {
         self.skipped.push(SkippedDroplet { droplet, reason });
     }
 
-    /// Returns the waiting droplets by the steps in which they leave the load balancer.
+    /// Returns the waiting droplets in batches, one for each step.
     pub(crate) fn batches(&self) -> Vec<Vec<DropletId>> {
         let ids: Vec<DropletId> = self.waiting.iter().map(|droplet| droplet.id).collect();
         ids.chunks(self.work.batch_size()).map(<[DropletId]>::to_vec).collect()
@@ -206,8 +211,8 @@ impl RollingSeries {
     }
 }
 
-/// Returns members, given in the order of the cluster, in the order in which a series takes them. The base
-/// droplet comes last, because no snapshot can replace it.
+/// Sorts members into the order in which a series works on them. They must be given in the
+/// cluster's order. The base droplet comes last, because no snapshot can replace it.
 pub(crate) fn in_rolling_order<'a>(
     work: &RollingWork,
     members: impl IntoIterator<Item = &'a Member>,
@@ -228,7 +233,8 @@ fn reason_not_to_reboot(member: Option<&Member>) -> Option<&'static str> {
         None => Some(GONE),
         Some(member) if member.is_draining() => Some(BEING_REMOVED),
         Some(member) if member.is_pending() => Some("was not in service yet"),
-        // After an interrupted reboot, recovery powers it on first.
+        // Do not skip a droplet that an interrupted reboot has left off, because recovery powers it
+        // on first.
         Some(member) if member.is_off() && !member.is_rolling() => Some("is off"),
         Some(_) => None,
     }

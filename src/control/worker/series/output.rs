@@ -16,7 +16,8 @@ const MAX_NAMES: usize = 3;
 pub(crate) struct ResultStyle {
     pub has_colors: bool,
     pub has_all_names: bool,
-    /// Whether each line only shows its last state. A pipe gets all of it, with escaped controls.
+    /// Whether to show only the final state of each line, as a terminal would after a progress bar.
+    /// A pipe gets the full output, with control characters escaped.
     pub is_for_terminal: bool,
 }
 
@@ -63,7 +64,8 @@ struct ResultGroup<'a> {
     droplets: Vec<&'a SeriesDroplet>,
 }
 
-/// Groups the results that read the same, even if their progress has differed on the way.
+/// Groups the results that are displayed identically, even if their raw output differs, for example
+/// in a progress bar.
 fn group_equal_results(results: &[DropletResult], style: ResultStyle) -> Vec<ResultGroup<'_>> {
     let mut groups: Vec<ResultGroup> = Vec::new();
     for DropletResult { droplet, result } in results {
@@ -87,7 +89,8 @@ fn group_equal_results(results: &[DropletResult], style: ResultStyle) -> Vec<Res
     groups
 }
 
-/// Returns what follows the names: one line of output beside them, or several below.
+/// Formats the text that follows the droplets' names. A single line of output goes beside the
+/// names, and several lines go below them.
 fn describe_result(result: &RemoteResult, style: ResultStyle) -> String {
     let failure = match &result.exit {
         Ok(0) => None,
@@ -108,7 +111,7 @@ fn describe_result(result: &RemoteResult, style: ResultStyle) -> String {
     }
 }
 
-/// Returns the lines of both outputs, each with its line end.
+/// Returns standard output followed by standard error, with a newline after each line.
 fn output_text(result: &RemoteResult, style: ResultStyle) -> String {
     let mut text = style.lines_of(&result.stdout) + &style.lines_of(&result.stderr);
     let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;

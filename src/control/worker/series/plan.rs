@@ -1,7 +1,7 @@
-//! What a series would do, and the clones that the cluster lacks for it.
+//! Plans a series, including any extra clones that the cluster needs for it.
 //!
-//! A cluster whose base droplet is retired often has one clone that serves alone, and could never run a
-//! series from a script. There, `--yes` accepts one temporary clone.
+//! A cluster whose base droplet is retired often has only one serving clone, which it cannot spare.
+//! So that a script can still run a series on such a cluster, `--yes` accepts one temporary clone.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -22,7 +22,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{Policy, Refusal, RemainingLoad};
 
-/// What a series is planned on.
+/// The inputs for planning a series.
 #[derive(Clone, Copy)]
 pub(crate) struct PlanInput<'a> {
     pub evaluation: &'a Evaluation,
@@ -30,12 +30,13 @@ pub(crate) struct PlanInput<'a> {
     /// The policy before the schedule and temporary limits.
     pub configured: &'a Policy,
     pub options: PlanOptions<'a>,
-    /// Whether the cluster is only expected, after running work, so that its load is unknown.
+    /// Whether the series starts after work that is still running. The plan is then based on the
+    /// expected cluster, whose load is unknown.
     pub follows_other_work: bool,
 }
 
 pub(crate) struct SeriesPlan {
-    /// The reboots as one plan. A command has none.
+    /// The combined plan of all reboots, or `None` for a series that runs a command.
     pub reboots: Option<Plan>,
     /// The overload that stops the series before its first step.
     pub overload: Option<Overload>,
@@ -43,7 +44,7 @@ pub(crate) struct SeriesPlan {
     pub load_warning: Option<Advice>,
     /// A warning for each droplet that the running work removes, so that the series will skip it.
     pub leaving: Vec<Advice>,
-    /// How long the series usually takes, apart from a command itself.
+    /// How long the series usually takes, not counting the run time of its command.
     pub duration: Duration,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct SeriesPlan {
 pub(crate) enum SeriesRefusal {
     /// Every droplet is skipped, for these reasons.
     Empty(String),
-    /// The cluster could spare fewer droplets at a time.
+    /// The cluster cannot spare a whole batch, but a smaller one might work.
     LargeBatch(Refusal),
     Step(Refusal),
 }
@@ -66,13 +67,13 @@ impl SeriesRefusal {
     }
 }
 
-/// The clones that the cluster lacks for a series.
+/// The extra clones that the cluster needs before it can run a series, and why.
 pub(crate) struct Shortage {
     pub reason: Advice,
     clones: ExtraClones,
 }
 
-/// The addition that ends a shortage.
+/// A scale-up that is offered to the user to cover a `Shortage`.
 pub(crate) struct Offer {
     pub reason: Advice,
     pub clones: ExtraClones,
@@ -80,7 +81,8 @@ pub(crate) struct Offer {
 }
 
 impl Shortage {
-    /// Plans the addition. A limit that only allows a part of it is a refusal.
+    /// Plans the scale-up that covers the shortage. It is refused if a limit allows only some of
+    /// the clones.
     pub fn plan_addition(&self, input: PlanInput<'_>) -> Result<Offer, Refusal> {
         let count = match self.clones {
             ExtraClones::Lasting(count) => count,
@@ -101,7 +103,7 @@ impl Offer {
         self.clones == ExtraClones::Temporary
     }
 
-    /// Returns what a plan has to say about a temporary clone.
+    /// Returns the warnings that a plan shows about a temporary clone.
     pub fn warnings(&self) -> Vec<Advice> {
         let names = self.addition.new_names().join(", ");
         let mut warnings = vec![advise!(
@@ -112,7 +114,7 @@ impl Offer {
         warnings
     }
 
-    /// Says what becomes of clones that stay.
+    /// Explains what happens to extra clones that are not temporary.
     pub fn describe_afterwards(&self) -> String {
         let them = if self.addition.droplet_count() == 1 { "it" } else { "them" };
         format!("The series skips {them}, and does not remove {them} afterwards.")
@@ -120,7 +122,8 @@ impl Offer {
 }
 
 impl RollingSeries {
-    /// Plans every step, after the offered clones. If one step would be refused, none starts.
+    /// Plans every step, assuming that the offered clones have been added. If any step would be
+    /// refused, the whole series is refused.
     pub(crate) fn plan(
         &self,
         offer: Option<&Offer>,
@@ -163,7 +166,8 @@ impl RollingSeries {
         Ok(plan)
     }
 
-    /// Returns the series without the droplets that an expected cluster lacks, and a warning for each.
+    /// Returns the series without the droplets that will be gone once the running work has
+    /// finished, and a warning for each of those.
     pub(crate) fn without_leaving(&self, expected: &Observation) -> (Self, Vec<Advice>) {
         let mut series = self.clone();
         let mut warnings = Vec::new();
@@ -177,13 +181,13 @@ impl RollingSeries {
         (series, warnings)
     }
 
-    /// Returns true for a command on one droplet. Like a single reboot, that is the user's decision,
-    /// and waits for no turn.
+    /// Returns true for a command on one droplet. Like a single reboot, it is left to the user's
+    /// judgement, and does not wait until the load allows it.
     pub(crate) fn is_single_command(&self) -> bool {
         self.work.command().is_some() && self.waiting.len() == 1 && self.done.is_empty()
     }
 
-    /// Returns the clones that `min` or the load asks for.
+    /// Returns the extra clones that the series needs, to stay at `min` or to avoid an overload.
     pub(crate) fn shortage(&self, input: PlanInput<'_>) -> Option<Shortage> {
         let batches = self.batches();
         let for_minimum = clones_for_minimum(&batches, input.evaluation);
@@ -198,7 +202,7 @@ impl RollingSeries {
         Some(Shortage { reason, clones: ExtraClones::Lasting(for_minimum) })
     }
 
-    /// Returns the shortage that `--yes` ends with a temporary clone.
+    /// Returns the shortage, if it is one that `--yes` may cover with a temporary clone.
     pub(crate) fn temporary_shortage(&self, evaluation: &Evaluation) -> Option<Shortage> {
         let observation = &evaluation.observation;
         let is_needed = observation.load_balancer.is_some()
@@ -239,7 +243,8 @@ impl RollingSeries {
         Ok(plan)
     }
 
-    /// Warns if taking a batch out would strain the rest. The plan of a reboot has the CPU already.
+    /// Warns if taking a batch out of service would strain the other droplets. For reboots, only
+    /// the load limit is checked, because their plan already warns about CPU usage.
     fn load_warning(&self, batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Advice> {
         let Evaluation { observation, policy, assessment, .. } = evaluation;
         let of_limit = batches.iter().find_map(|it| assessment.limit_warning(it, observation));
@@ -254,14 +259,15 @@ impl RollingSeries {
     }
 }
 
-/// Returns how long a series of reboots or commands usually takes, with the waits between its steps.
+/// Returns how long a series of reboots or commands usually takes, with the waits between its
+/// steps.
 pub(crate) fn series_duration(
     steps: usize,
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Duration {
     let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-    // Short timeouts are a sign of quick droplets, which usually need less than half of them.
+    // Short timeouts suggest fast droplets, and a step then usually takes less than half their sum.
     let timing = &spec.timing;
     let step = RETURN_TIME.min((timing.drain + timing.boot + timing.health) / 2);
     let mut total = step * steps;
@@ -282,7 +288,8 @@ fn check_batches(
     observation: &Observation,
     input: PlanInput<'_>,
 ) -> Result<(), SeriesRefusal> {
-    // Each batch lets interrupted operations be finished first, so they are no reason to refuse.
+    // Unfinished operations are no reason to refuse, because they are finished before each batch
+    // starts.
     if observation.unfinished().chain(observation.on_their_way()).next().is_some() {
         return Ok(());
     }
@@ -302,7 +309,8 @@ fn check_batches(
 }
 
 fn find_overload(batches: &[Vec<DropletId>], input: PlanInput<'_>) -> Option<Overload> {
-    // The series waits for other operations, which may add droplets.
+    // Do not predict an overload while other operations run. The series waits for them, and they
+    // may add droplets.
     let PlanInput { evaluation, spec, configured, follows_other_work, .. } = input;
     let observation = &evaluation.observation;
     let is_busy =

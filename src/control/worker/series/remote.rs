@@ -1,4 +1,4 @@
-//! Runs a person's command on droplets, and keeps what it did on each.
+//! Runs the user's command on droplets, and collects the result from each.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -16,7 +16,8 @@ use crate::io::ssh::{RemoteCommand, RemoteResult, RemoteShell, SshError};
 use crate::model::cluster::{Droplet, DropletId, short_list};
 use crate::util::text::escape;
 
-/// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
+/// How many commands run at once. Each needs a few file descriptors, and macOS allows a process
+/// only 256 by default.
 const PARALLEL_COMMANDS: usize = 50;
 
 /// How often a progress message lists the droplets on which the command has not finished.
@@ -29,7 +30,8 @@ pub(crate) struct DropletResult {
     pub result: RemoteResult,
 }
 
-/// The results of a series. They outlast a step that is cancelled.
+/// The command's results on each droplet. They are shared with the running step, so they survive if
+/// that step is cancelled.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SharedResults(Arc<Mutex<BTreeMap<DropletId, RemoteResult>>>);
 
@@ -109,7 +111,8 @@ pub(crate) async fn run_on_all(
     in_order
 }
 
-/// Returns the droplets on which a login fails. A series would take them out in vain.
+/// Returns the droplets on which an SSH login fails. A series checks this first, so that it does
+/// not take them out of service for nothing.
 pub(crate) async fn find_unreachable(
     shell: &dyn RemoteShell,
     droplets: &[&Droplet],

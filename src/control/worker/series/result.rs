@@ -16,7 +16,7 @@ impl RollingSeries {
         self.done.iter().map(|droplet| droplet.name.as_str()).collect()
     }
 
-    /// Says which reboot, or which recovery before it, has failed.
+    /// Describes the failed reboot that has ended the series, or the failed recovery before it.
     pub(crate) fn describe_failed_reboot(&self) -> Option<Message> {
         let state = self.failed.as_ref()?;
         let start = if state.kind.is_recovery() {
@@ -27,8 +27,8 @@ impl RollingSeries {
         Some(state.result().after(start))
     }
 
-    /// Says why a command has not succeeded, if that may have left its droplets outside the load
-    /// balancer. Those have to be put back.
+    /// Describes why a command has failed. Returns `None` unless the failure may have left droplets
+    /// out of the load balancer, which the caller then has to put back.
     pub(crate) fn describe_failed_command(
         &self,
         error: &DriverError,
@@ -83,7 +83,8 @@ impl RollingSeries {
         }
     }
 
-    /// Returns the arguments that choose the droplets that are left, also an hour later.
+    /// Returns command line arguments that select the remaining droplets, and still select the same
+    /// ones if the user runs the command later.
     fn arguments_for_rest(&self, observation: &Observation) -> Vec<String> {
         let argument = |left: &SeriesDroplet| match observation.droplet(left.id) {
             Some(droplet) => observation.argument_for(droplet),
@@ -119,9 +120,9 @@ impl RollingSeries {
         ))
     }
 
-    /// Returns the temporary clone if it stays without the command that others have got, and the line
-    /// that runs the command on it. That line has its name, because a later clone of that name comes from
-    /// a snapshot too, and lacks the command as well.
+    /// Returns the temporary clone if it stays but has missed the command, and the command line
+    /// that runs the command on it. That line can safely use the clone's name instead of its ID,
+    /// because a later clone with the same name would lack the command too.
     pub(crate) fn find_missed_clone(&self) -> Option<(&TemporaryClone, ShellCommand)> {
         let clone = self.temporary_clone.as_ref().filter(|clone| !clone.is_removed())?;
         let command = self.work.command()?;
@@ -137,8 +138,8 @@ impl RollingSeries {
         Some(advise!("The command has not run on {name}. To catch up, {}", how))
     }
 
-    /// A line is only advised if a person can copy it. Printing would change its control characters, and
-    /// the input of a command is no part of it.
+    /// Suggests a command line if the user can copy it. Otherwise, tells the user how to adapt
+    /// their own line, because control characters and standard input cannot be printed for copying.
     fn advise_line(&self, line: &ShellCommand, droplets: &[String]) -> Advice {
         let is_incomplete =
             |it: &RemoteCommand| !it.input.is_empty() || it.line.contains(char::is_control);
@@ -149,7 +150,8 @@ impl RollingSeries {
         advise!("run {}", line)
     }
 
-    /// Returns what the command did on each droplet on which it was started, in the cluster's order.
+    /// Returns what the command did on each droplet on which it was started, in the cluster's
+    /// order.
     pub(crate) fn results(&self) -> Vec<DropletResult> {
         let with_result = |droplet: &SeriesDroplet| {
             Some(DropletResult { droplet: droplet.clone(), result: self.results.get(droplet.id)? })

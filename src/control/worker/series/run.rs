@@ -1,5 +1,5 @@
-//! The loop of a series. Each step is a separate operation, which checks the minimum and needs proof
-//! that its droplets work again.
+//! The loop of a series. Each step is a separate operation, which checks the minimum and needs
+//! proof that its droplets work again.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub enum SeriesNews<'a> {
 
 type NewsSink<'a> = &'a (dyn Fn(SeriesNews<'_>) + Sync);
 
-/// How a step has ended, unless the driver has had to give up.
+/// How a step has ended. If the driver gives up, it returns a `DriverError` instead.
 enum StepEnd {
     Done(Box<OperationState>),
     Skipped,
@@ -155,7 +155,8 @@ impl Driver<'_> {
             }
         };
 
-        // A recovery only arrives here if it has failed. It ends the series, but is no reboot.
+        // The state is that of a recovery only if the recovery has failed. That ends the series,
+        // but does not count as a reboot.
         if !state.kind.is_recovery() {
             series.operations.push(state.clone());
         }
@@ -183,7 +184,7 @@ impl Driver<'_> {
 
         let task = series.results.task(batch.clone(), command, Arc::clone(&self.controller.shell));
         let (end, mut operations) = self.pursue(&Goal::Roll(task)).await;
-        // Without a step, scaling has removed the whole batch.
+        // There is no step if a scale-down has already removed all droplets of the batch.
         let step = operations.pop().filter(|last| !last.was_refused_at_start());
         series.sort_out_started(step.as_ref());
         end?;
@@ -197,7 +198,8 @@ impl Driver<'_> {
         Ok(step.map_or(StepEnd::Skipped, |step| StepEnd::Done(Box::new(step))))
     }
 
-    /// Waits for the turn of these droplets. A rollback that waits for the lock goes first.
+    /// Waits until the cluster can spare these droplets. A rollback that is waiting for the lock
+    /// goes first.
     async fn wait_before_step(
         &mut self,
         droplets: &[DropletId],
@@ -213,8 +215,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Makes one attempt to put back the droplets that a command has left outside the load balancer
-    /// without a reason, and says its result.
+    /// Makes one attempt to put back the droplets that a failed or interrupted command has
+    /// needlessly left out of the load balancer, and reports the result.
     pub(crate) async fn put_back_after_command(&mut self) -> Result<(), DriverError> {
         let goal = Goal::Request(Operation::requested(Change::Recover));
         self.is_ending_step = true;
@@ -232,7 +234,8 @@ impl Driver<'_> {
     }
 }
 
-/// Returns true during a rollback, each of whose steps would have to wait for a step of the series.
+/// Returns true during a rollback. A series must not continue then, because each of its steps would
+/// delay the rollback.
 fn is_rolling_back(observation: &Observation) -> bool {
     observation.releasing.is_some()
         && !observation.is_trying_version()

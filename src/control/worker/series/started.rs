@@ -1,13 +1,13 @@
-//! A command runs on each droplet at most once. So once it was started on a droplet, that droplet is no
-//! longer left to do, whatever has become of its step. The marks and the line that goes on only have the
-//! droplets that are left.
+//! Makes sure that a command runs at most once on each droplet. Once the command has started on a
+//! droplet, that droplet is no longer waiting, whether or not its step succeeds. It is then left
+//! out of the interface's marks, and of the command line that is suggested to continue.
 
 use super::{Damage, RollingSeries, SeriesDroplet};
 use crate::control::scaling::{OperationState, Outcome};
 use crate::io::ssh::SshError;
 use crate::model::cluster::{DropletId, Message};
 
-/// Why a droplet on which a command was started is not simply done.
+/// Why a droplet does not count as done, although the command was started on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Doubt {
     /// The command has succeeded, but the droplet is not known to serve again.
@@ -24,8 +24,8 @@ pub(crate) struct DoubtfulDroplet {
 }
 
 impl RollingSeries {
-    /// Moves the droplets on which the command was started out of `waiting`. Without their `step`, none of
-    /// them is known to work.
+    /// Moves the droplets on which the command was started from `waiting` to `done` or `doubtful`.
+    /// If `step` is `None`, none of them is known to work, so all are doubtful.
     pub(crate) fn sort_out_started(&mut self, step: Option<&OperationState>) {
         for droplet in std::mem::take(&mut self.waiting) {
             let doubt = match self.results.get(droplet.id).map(|result| result.exit) {
@@ -57,12 +57,13 @@ impl RollingSeries {
         self.names_with(Doubt::Unchecked)
     }
 
-    /// Counts the droplets that are done, whether or not they are known to work.
+    /// Counts the droplets on which the work has succeeded, including those that are not known to
+    /// serve again.
     pub(crate) fn count_succeeded(&self) -> usize {
         self.done.len() + self.unchecked_names().len()
     }
 
-    /// Names the droplets that are neither simply done nor left to do.
+    /// Returns a message for each kind of doubt, with the names of the droplets concerned.
     pub(crate) fn describe_doubts(&self) -> Vec<Message> {
         let mut messages = Vec::new();
         for doubt in [Doubt::Unchecked, Doubt::Failed, Doubt::MayHaveRun] {

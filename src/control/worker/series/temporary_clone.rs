@@ -1,5 +1,6 @@
-//! Adds a clone that keeps the minimum during a series, and removes it after a success. No tag marks the
-//! clone as temporary, so after a failure or a kill it is an ordinary one, which autoscaling may remove.
+//! Adds a clone that keeps the minimum during a series, and removes it after a success. No tag
+//! marks the clone as temporary, so after a failure or a kill it is an ordinary one, which
+//! autoscaling may remove.
 
 use crate::control::next::Purpose;
 use crate::control::scaling::{Change, Operation, OperationState, Selection};
@@ -27,7 +28,8 @@ enum Fate {
 }
 
 impl TemporaryClone {
-    /// Returns the clone of a finished addition. A failed one says itself what it has left.
+    /// Returns the clone of a successful scale-up. A failed scale-up reports what it has left
+    /// behind itself.
     fn of(addition: &OperationState) -> Option<Self> {
         require_done(addition).ok()?;
         let clone = addition.clones.first()?;
@@ -46,7 +48,7 @@ impl TemporaryClone {
             Fate::Kept => advise!("The temporary clone {name} stays as an ordinary clone"),
             Fate::NotRemoved(why) => advise!("The temporary clone {name} was not removed: {}", why),
         };
-        // A later clone can get the same name.
+        // Use the ID, because a later clone can get the same name.
         let removal = advice::command(["down", &self.id.to_string()]);
         Message::new(state).and(advise!("To remove it later, run {}", removal))
     }
@@ -64,8 +66,8 @@ impl Driver<'_> {
         end.map(drop)
     }
 
-    /// Removes the clone, unless the cluster has come to need it. The series is done by now, so an obstacle
-    /// only changes what is said about the clone.
+    /// Removes the temporary clone, unless the cluster now needs it. The series has already
+    /// succeeded, so a failed removal is stored in `clone` instead of returned as an error.
     pub async fn remove_temporary_clone(
         &mut self,
         clone: &mut TemporaryClone,

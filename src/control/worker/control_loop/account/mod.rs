@@ -2,9 +2,10 @@
 //! controller and no way to start an operation. `requests` decides what is read, and `state` has
 //! what is published.
 //!
-//! A group is published as a `ClusterState`, so every page can show it. Its commands have no
-//! `Session`, and without a configuration, the HTTP client refuses everything but GET.
-//! `observe::Allowance` decides how many of the visible rows are read.
+//! A group is published as a `ClusterState`, so every page can show it. A group cannot be changed:
+//! commands get no `Session` for it, and without a configuration the HTTP client only sends GET
+//! requests. `observe::Allowance` limits how many of the visible droplets have their metrics
+//! fetched.
 
 mod requests;
 mod state;
@@ -34,8 +35,8 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
 use crate::model::findings::{Level, Notice, WatchedProblems};
 
-/// How often the task checks what is due. It also is the shortest time between two batches, so that
-/// scrolling costs little.
+/// How often the task checks for due requests. It is also the shortest time between two batches of
+/// metric requests, so that scrolling costs few of them.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The index of the whole account among the watched groups.
@@ -62,7 +63,8 @@ struct GroupMemory {
 }
 
 impl GroupMemory {
-    /// Returns events for the droplets that a pool newly reports. Its history has all other events.
+    /// Returns an event for each new notice about the droplets of an Autoscale Pool. All other
+    /// events of a pool come from its history.
     fn find_unhealthy_members(&mut self, notices: &[Notice]) -> Vec<EventKind> {
         let known = mem::replace(&mut self.notices, notices.to_vec());
         let new = notices.iter().filter(|it| !it.findings.is_empty() && !known.contains(it));
@@ -145,7 +147,7 @@ impl AccountTask {
     /// Runs until all command senders are dropped.
     pub async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
         loop {
-            // A waiting command may change what has to be read.
+            // Handle pending commands first, because they may change what has to be read.
             if commands.is_empty()
                 && let Some(focus) = self.focus
             {
@@ -278,7 +280,8 @@ impl AccountTask {
         self.timing.poll * 2
     }
 
-    /// Groups the new resources. A group that is gone keeps its place, without droplets.
+    /// Updates the groups from the latest listing. A group that no longer exists keeps its index,
+    /// without any droplets.
     fn regroup(&mut self) {
         // Each listed group is taken out of this map, so that those that are gone remain.
         let mut unlisted = self.places_by_group();
@@ -303,7 +306,7 @@ impl AccountTask {
         groups.enumerate().map(|(place, group)| (group.id.clone(), place)).collect()
     }
 
-    /// Starts to watch a group, and returns its place.
+    /// Starts to watch a group, and returns its index.
     fn add_group(&mut self, group: Group) -> usize {
         self.state.watched.push(state::watch(group, &self.timing, self.range));
         self.state.watched.len() - 1

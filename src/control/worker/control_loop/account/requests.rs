@@ -19,8 +19,8 @@ const ROW_METRICS: [Metric; 3] = [Metric::Cpu, Metric::Memory, Metric::Disk];
 const INSPECTED_METRICS: [Metric; 4] =
     [Metric::Cpu, Metric::Memory, Metric::Load, Metric::OutboundBandwidth];
 
-/// The charts of a group are the mean of at least this many droplets, also on pages without their
-/// rows.
+/// The minimum number of droplets that a group's charts average. Their metrics are fetched even if
+/// their rows are not on the screen.
 const MIN_CHARTED: usize = 8;
 
 /// The cost of a savings estimate in API requests: traffic, health checks and CPU usage.
@@ -85,7 +85,8 @@ impl AccountTask {
                 interest.add_balancer(group, &[Metric::Errors]);
             }
         }
-        // Before the first frame, all groups seem to be off the screen, and would delay its metrics.
+        // Wait until the interface has reported its rows. Before that, all groups appear to be off
+        // the screen, and their requests would delay those for the visible rows.
         if self.knows_screen {
             for place in self.state.listed.iter().filter(|it| !self.shown_groups.contains(it)) {
                 if let Some(group) = &self.state.watched[*place].group {
@@ -114,7 +115,7 @@ impl AccountTask {
         }
     }
 
-    /// Returns true if these requests may be sent, and counts them.
+    /// Returns true if the allowance covers this many requests, and deducts them from it.
     fn afford(&mut self, requests: f64) -> bool {
         let usage = self.cloud.usage();
         let is_allowed = self.allowance.available(usage) >= requests;
@@ -148,8 +149,8 @@ impl AccountTask {
         });
     }
 
-    /// Reads the history of a pool when it is opened, and when its size has changed. While the pool
-    /// reports an error, each listing has its history.
+    /// Reads the history of an Autoscale Pool when the user opens it, and when its size changes.
+    /// While the pool reports an error, the account listing already includes the history.
     fn read_pool_history(&mut self, index: usize) {
         let Some(group) = &self.state.watched[index].group else { return };
         let Some(pool) = group.pool().cloned() else { return };
@@ -202,7 +203,8 @@ async fn estimate_savings(
         .await
         .map_err(|error| NoEstimate::Unread(error.to_string()))?;
 
-    // The replay must not delay the clusters that this thread scales.
+    // Replay the traffic on another thread, so that it does not delay the clusters that this thread
+    // scales.
     let replay = spawn_blocking(move || Savings::estimate(&observation, past)).await;
     replay.map_err(|error| NoEstimate::Unread(error.to_string()))?
 }

@@ -1,4 +1,4 @@
-//! What is published of the account.
+//! The state of the watched account that the control loop publishes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,13 +26,14 @@ pub struct AccountOverview {
     pub watched: Vec<ClusterState>,
     /// The indices in `watched` of the groups that exist now, in the order of the listing.
     pub(crate) listed: Vec<usize>,
-    /// The latest listing.
+    /// The resources that the latest listing of the account has returned.
     pub(crate) resources: Arc<Resources>,
-    /// What could not be read.
+    /// The parts of the account that could not be read.
     pub(crate) gaps: Vec<Gap>,
-    /// The estimates that have finished.
+    /// The finished estimates of what autoscaling would have saved, for each group.
     pub(crate) savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
-    /// Whether metrics wait, to leave requests to other programs.
+    /// Whether metric requests are being delayed, to leave part of the rate limit to other
+    /// programs.
     pub(crate) is_throttled: bool,
     /// The name of the team, if the token may read it.
     pub(crate) team: Option<String>,
@@ -74,7 +75,7 @@ impl AccountOverview {
     }
 }
 
-/// Returns a group that has not been read yet.
+/// Returns the initial state of a watched group, before anything has been read.
 pub(super) fn watch(group: Group, timing: &Timing, range: Duration) -> ClusterState {
     let spec = ClusterSpec::watched(&group.name, timing.clone());
     let policy = Policy::watched(&group, timing);

@@ -54,7 +54,8 @@ fn is_pause(finding: &Finding) -> bool {
     matches!(finding.kind, FindingKind::Paused { .. })
 }
 
-/// Returns true if such an operation is running here or has just ended, and so reports itself.
+/// Returns true if an operation of a wanted kind is running in this process or has just ended. Such
+/// an operation reports its own events.
 fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
     if state.running().is_some_and(|operation| is_wanted(operation.kind)) {
         return true;

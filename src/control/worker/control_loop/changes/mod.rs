@@ -26,11 +26,12 @@ use crate::model::findings::{
 };
 use crate::model::policy::{Decision, ErrorLevel, Refusal, ScalingAction};
 
-/// Requests that fail again and again are reported after this time, and resolved after this time
-/// without a failure.
+/// A request that keeps failing is reported after this time. It counts as resolved after the same
+/// time without a failure.
 const CALM: Duration = Duration::from_secs(300);
 
-/// Errors within this time after lasting ones are reported at once.
+/// If server errors return within this time after a lasting period of errors, they are reported at
+/// once.
 const RELAPSE: Duration = Duration::from_secs(3600);
 
 /// What has already been reported, to compare the next refresh with.
@@ -46,7 +47,8 @@ pub struct Changes {
     ended_release: Option<u32>,
     /// When the cluster was last scaled, as of the last refresh without an operation.
     scaled_at: Option<Timestamp>,
-    /// Whether the next release was started here, so that its operation reports it.
+    /// Whether this process has started the next release. Its operation then reports the start, so
+    /// a refresh must not report it again.
     pub is_release_own: bool,
     findings: Vec<Finding>,
     failed_requests: HashMap<FindingKey, FailedRequest>,
@@ -60,7 +62,7 @@ pub struct Changes {
     are_requests_low: bool,
 }
 
-/// A request for a part of the cluster that has failed recently.
+/// A request for part of the cluster's data, such as a metric, that has failed recently.
 #[derive(Debug)]
 struct FailedRequest {
     first_at: Timestamp,
@@ -68,7 +70,8 @@ struct FailedRequest {
     finding: Finding,
 }
 
-/// A decision without its numbers.
+/// The kind of a decision without its numbers, used to avoid reporting the same recommendation
+/// twice.
 #[derive(Debug)]
 struct Recommendation {
     wanted: ScalingAction,
@@ -113,7 +116,8 @@ impl Changes {
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
         findings.retain(|finding| !is_bookkeeping(finding));
         if is_autoscaling && observation.is_arrival_due() {
-            // This process is about to finish these clones, so the advice to repair them is needless.
+            // This process is about to finish these clones, so the advice to repair them is
+            // needless.
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));
@@ -123,7 +127,8 @@ impl Changes {
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             let mut event = NewEvent::from(recommendation);
             if is_autoscaling {
-                // Only the evaluation's explanation can name the visitors as the reason.
+                // Log the evaluation's explanation, because the decision alone cannot name errors
+                // or slow responses as its reason.
                 event.logged_text = decision.sentence(&evaluation.explanation());
             }
             events.push(event);
@@ -261,7 +266,8 @@ impl Changes {
         lasting
     }
 
-    /// Reports errors at once if they return after lasting ones, whose end has been reported.
+    /// Returns a finding as soon as server errors return after a lasting period of errors. The end
+    /// of that period has been reported, so the log would otherwise say that all is well.
     fn find_returning_errors(&mut self, situation: Situation<'_>) -> Option<Finding> {
         let Situation { observation, spec, policy } = situation;
         match ErrorLevel::of(observation, &spec.timing, policy) {
@@ -350,7 +356,8 @@ impl Changes {
             } else if finding.has_ended(observation, spec, policy) && !is_diluted {
                 resolved.push(finding);
             } else if !current.iter().any(|other| other.continues(finding)) {
-                // The problem is only hidden, so its end is reported later.
+                // The problem is no longer listed, but is not known to have ended, for example
+                // because a worse one hides it. Keep it, so that its end is reported later.
                 self.findings.push(finding.clone());
             }
         }
@@ -449,7 +456,8 @@ fn names(members: &[Member]) -> String {
     short_list(members, |member| member.droplet.name.clone())
 }
 
-/// Returns true for a finding that only says how far operations have got, which have events of their own.
+/// Returns true for a finding that only describes the progress of operations. It needs no event,
+/// because operations report their own.
 fn is_bookkeeping(finding: &Finding) -> bool {
     matches!(
         finding.kind,

@@ -33,7 +33,9 @@ impl ReportedNotices {
     pub fn compare(&mut self, evaluation: &Evaluation) -> Vec<NewEvent> {
         let now = evaluation.observation.at;
         let mut events = Vec::new();
-        // Findings are reported for each droplet, and an overdue scale-up only matters while it lasts.
+        // Skip notices with findings, which `compare_findings` reports, and the likely cause, which
+        // is added below. An overdue scale-up gets no event, because it only matters while it
+        // lasts.
         let is_reported = |it: &&Notice| {
             it.findings.is_empty() && !it.is_cause() && it.kind != NoticeKind::Overdue
         };
@@ -42,7 +44,8 @@ impl ReportedNotices {
         if let Some(cause) = evaluation.cause()
             && cause.kind.is_worth_an_event()
         {
-            // The log leaves notes out, but it has to say why requests fail.
+            // Use a warning in serious cases, because the log omits informational findings and has
+            // to say why requests fail.
             let is_serious = evaluation.assessment.harm.is_none_or(Harm::is_severe);
             let level = if is_serious { Level::Warning } else { Level::Info };
             notices.push(Notice { level, ..Notice::of_cause(cause) });

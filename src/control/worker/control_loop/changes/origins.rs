@@ -1,5 +1,6 @@
-//! Finds the operation whose effect a refresh has seen, from the tags of the droplet and from the records
-//! that name its ID.
+//! Finds the operation that has caused a change which a refresh shows, so that the event can be
+//! listed under that operation. The evidence is the droplet's tags, and the records that contain
+//! its ID.
 
 use std::borrow::Borrow;
 use std::collections::{HashMap, HashSet};
@@ -11,7 +12,8 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
 
-/// The operation behind each finding. It is stored, because the droplet's tags are gone when the finding ends.
+/// The operation behind each finding. It is stored, because the droplet's tags are gone when the
+/// finding ends.
 #[derive(Debug, Default)]
 pub struct Origins {
     by_finding: HashMap<FindingKey, Origin>,
@@ -66,7 +68,8 @@ impl Origins {
     }
 }
 
-/// An event about several droplets needs its own row if no operation explains one of them.
+/// Returns the operations behind all findings, or none if any finding is unexplained. The event
+/// then gets its own row, instead of being listed under an operation that explains only part of it.
 fn all_or_none(
     findings: &[impl Borrow<Finding>],
     operation_of: impl Fn(&Finding) -> Option<Nonce>,
@@ -88,7 +91,7 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
             let record = last_move(finding.droplet?, observation)?;
             if record.task == Task::Attach { None } else { Some(record.nonce.clone()) }
         }
-        // The base droplet gets no tag when it is taken out.
+        // A detached base droplet has no tag that says so, so use its last work record.
         FindingKind::Detached if member?.role == Role::Base => {
             let record = observation.last_work_on(member?)?;
             if record.task == Task::Detach { Some(record.nonce.clone()) } else { None }
@@ -103,8 +106,9 @@ fn find_cause(finding: &Finding, observation: &Observation) -> Option<Nonce> {
     }
 }
 
-/// Returns the last work that has taken a droplet out, has put it back, or may have left it out. A reboot
-/// or a command that succeeds leaves its droplet where it was.
+/// Returns the record of the last operation that has detached or attached a droplet, or may have
+/// left it detached. A successful reboot or command does not count, because it leaves the droplet
+/// where it was.
 fn last_move(id: DropletId, observation: &Observation) -> Option<&WorkRecord> {
     observation.work_records.iter().rfind(|record| {
         let is_done = record.end.is_some_and(|end| end.result == WorkResult::Done);
@@ -113,7 +117,7 @@ fn last_move(id: DropletId, observation: &Observation) -> Option<&WorkRecord> {
     })
 }
 
-/// Returns the operation that has set the pause or the limits with this end.
+/// Returns the operation that has set the pause or the temporary limits that end at `until`.
 fn setting(task: Task, until: Timestamp, observation: &Observation) -> Option<Nonce> {
     let has_set_it = |record: &&WorkRecord| {
         record.task == task && record.terms.is_some_and(|terms| terms.until == until)
@@ -146,7 +150,7 @@ fn recorded_removal(id: DropletId, observation: &Observation) -> Option<Nonce> {
     if record.task == Task::Remove && is_deleted { Some(record.nonce.clone()) } else { None }
 }
 
-/// Returns the operation that brings a droplet back, or has done so since this time.
+/// Returns the operation that is putting a droplet back into service, or has done so after `since`.
 pub fn return_since(since: Timestamp, member: &Member, observation: &Observation) -> Option<Nonce> {
     let record = observation.last_work_on(member)?;
     let is_return = matches!(record.task, Task::Attach | Task::PowerOn | Task::Recover);

@@ -1,5 +1,5 @@
-//! Tracks the new clones that this task's operations have handed over. Their scale-up only counts
-//! as a success or a failure once their outcome is known.
+//! Tracks new clones that are still starting after their operation has ended. The scale-up is only
+//! counted as a success or a failure once their outcome is known.
 
 use super::ClusterTask;
 use crate::control::scaling::{Kind, OperationState, Outcome};
@@ -12,7 +12,8 @@ pub struct PendingAddition {
 }
 
 impl ClusterTask<'_> {
-    /// Remembers the clones of an operation that has ended. Returns true if its result is still open.
+    /// Remembers the clones that an ended operation has left starting. Returns true if the
+    /// operation can only be counted once their outcome is known.
     pub(super) fn await_arrivals(&mut self, operation: &OperationState) -> bool {
         let clones = operation.on_their_way();
         if clones.is_empty() {

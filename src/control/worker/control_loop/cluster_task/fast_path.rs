@@ -16,7 +16,7 @@ pub(super) struct FastPath {
 }
 
 impl ClusterTask<'_> {
-    /// Starts or stops live sampling, and passes on which droplets serve.
+    /// Starts or stops live sampling, and tells the sampler which droplets serve.
     pub(super) fn update_fast_path(&mut self) {
         let is_enabled = self.state.auto && self.inbox.policy.fast_path;
         if is_enabled
@@ -39,7 +39,8 @@ impl ClusterTask<'_> {
         let has_surge = Surge::find(&load, load.sampled).is_some();
         fast_path.latest = Some(load);
 
-        // A load that hovers around the trigger must not use up the API's requests.
+        // Limit the extra refreshes, so that a load that hovers around the surge threshold does not
+        // use up the API's rate limit.
         let timing = &self.state.spec.timing;
         let since_refresh = self.last_refresh.elapsed();
         let may_refresh = self.retry_at.is_none() && since_refresh >= timing.step_poll;

@@ -52,22 +52,24 @@ use crate::model::cluster::{
 use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
 
-/// What survives a crash of the task: pending commands, the view state that they set, and the
-/// configured policy.
+/// The state that survives a restart of the task, after a crash or a reload: pending commands,
+/// confirmed work, the view settings and the configured policy.
 pub(super) struct Inbox {
     commands: mpsc::UnboundedReceiver<Command>,
-    /// The configured policy. The published one only has the limits that apply now.
+    /// The policy as configured. The published policy has the limits that currently apply instead.
     pub policy: Arc<Policy>,
-    /// The configuration for workflows, which get a reload without waiting for the task's restart.
+    /// The newest configuration. A running series or replacement gets a reload from here, without
+    /// waiting for the task to restart.
     newest_setup: watch::Sender<ClusterSetup>,
     /// Whether this cluster is the one on the screen.
     is_focused: bool,
     /// The droplet whose details are shown.
     inspected: Option<DropletId>,
     queue: Queue,
-    /// The queue's resize, where the running operation can take it.
+    /// A shared copy of the queued resize, from which the running operation can take it.
     resize: WaitingResize,
-    /// The tag that tells other machines of a waiting change, and its urgency. Dropping this deletes it.
+    /// The lock request that tells other machines about a waiting change, and its urgency. Dropping
+    /// the guard deletes the tag.
     waiting_tag: Option<(DropGuard, Urgency)>,
     head_start_until: Option<Instant>,
     pending_additions: Vec<PendingAddition>,
@@ -139,13 +141,14 @@ pub(super) struct ClusterTask<'a> {
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationEnd>>,
     controls: OperationControls,
-    /// Lets a stop interrupt the running operation, once this task has handled its last command or is gone.
+    /// Holds back a stop from interrupting the running operation. The token is cancelled once this
+    /// task has handled its last command, or is dropped.
     may_interrupt: DropGuard,
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
     observed_at: Instant,
-    /// What runs beside `operation`, because it needs no lock: pauses, changes of the limits, and the
-    /// wait for a droplet's health check.
+    /// Operations that run alongside `operation`: pauses, changes of the limits, a detach during an
+    /// open lock, and operations that are only waiting.
     beside: JoinSet<Result<OperationState, JoinError>>,
     /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
@@ -241,7 +244,7 @@ impl<'a> ClusterTask<'a> {
             let unlocked = &self.controls.steering.unlocked;
             let detail_due = self.details.due();
             tokio::select! {
-                // The progress of an operation must come before its end.
+                // Poll in order, so that an operation's progress is handled before its end.
                 biased;
                 command = self.inbox.commands.recv() => {
                     let Some(command) = command else {
@@ -453,7 +456,7 @@ impl<'a> ClusterTask<'a> {
 
         self.state.evaluation = Some(evaluation.clone());
         self.state.policy = Arc::clone(&evaluation.policy);
-        // The interface also needs the limits that come next.
+        // Publish the schedule too, because the interface shows upcoming limits.
         Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
         if self.state.log != *controller.observer.records() {
             self.state.log = Arc::clone(controller.observer.records());
@@ -517,7 +520,7 @@ impl<'a> ClusterTask<'a> {
         if may_scale {
             controller.watch_hook(observation);
         }
-        // Without autoscaling, what a person has started here continues.
+        // With autoscaling off, still drain after an operation that the user has started here.
         if may_scale || self.state.operation.is_some() {
             controller.start_drains(observation);
         }

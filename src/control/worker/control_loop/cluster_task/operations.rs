@@ -25,14 +25,16 @@ use crate::model::cluster::{Advice, ClusterSpec, DropletId, Lock, Nonce, Observa
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
-/// How long a pause, limits or the return of a clone may continue after a stop, since no other
-/// machine would finish them. The terminal interface waits only a little longer for the result.
+/// How long a pause, a change of limits or the return of a clone may continue after a stop, because
+/// no other machine would finish them. The terminal interface waits only a little longer for the
+/// result.
 const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 /// What the control loop shares with the running operation, or with the last one.
 pub(super) struct OperationControls {
     pub steering: Steering,
-    /// Ends the operation's reports when the next one starts, which may be before its end.
+    /// Dropping this silences the operation's progress reports. That happens when the next
+    /// operation starts, even if this one is still waiting in the background.
     progress_guard: DropGuard,
     is_setting_limits: bool,
     /// The release that the operation starts, if a snapshot was taken for it.
@@ -85,8 +87,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Runs an operation that needs no lock. It is not stored as the last operation, because that
-    /// one decides what is continued while autoscaling is off.
+    /// Runs an operation that needs no lock. It is not stored in `state.operation`, because that
+    /// field decides which work is continued while autoscaling is off.
     pub(super) fn run_beside(&mut self, operation: Operation) {
         let runner = self.runner.fork();
         let stopped = self.shared.stopped.clone();
@@ -101,11 +103,12 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Runs a take-out while the loop's own operation only waits. That one remains the current
-    /// operation, because a person can still extend it or take it back.
+    /// Runs a detach while the current operation is waiting with an open lock. That operation
+    /// remains the current one, because the user can still extend or cancel it.
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
         self.inbox.queue.continue_beside(&operation);
-        // Each attempt has an ID of its own, so only the end of the last one is logged.
+        // Only the end of the last attempt is logged, and no start, because each attempt has its
+        // own ID.
         let droplet = operation.change.droplet();
 
         let runner = self.runner.fork();
@@ -118,7 +121,8 @@ impl ClusterTask<'_> {
                 let report = Arc::new(|_: &OperationState| {});
                 let end =
                     runner.fork().run(operation.clone(), steering, report, stopped.clone()).await;
-                // The other operation may just have ended its wait, and have closed the lock.
+                // Retry if the lock was unavailable, because the other operation may just have
+                // closed it to make a change.
                 if !end.was_locked_out() || Instant::now() >= deadline {
                     return Ok(end.state);
                 }
@@ -132,7 +136,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Lets the running operation wait beside the next ones, once it has released or opened the lock.
+    /// Moves the running operation to the background once it has released or opened the lock, so
+    /// that the next operation can start.
     pub(super) fn continue_beside(&mut self) {
         let Some(running) = self.operation.take() else { return };
         self.beside.spawn(async move { Ok(running.await?.state) });
@@ -148,8 +153,9 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Returns true if a scale-up is due while the loop's own scale-down only waits. Until then, the
-    /// scale-down remains the current operation, so that a person can take it back.
+    /// Returns true if a scale-up is due while this task's scale-down is waiting with an open lock.
+    /// The scale-down only moves to the background then, because the user can cancel it for as long
+    /// as it is the current operation.
     pub(super) fn is_removal_in_the_way(&self, evaluation: &Evaluation) -> bool {
         let is_removing =
             self.state.workload.current.as_ref().is_some_and(|it| it.kind() == Kind::Down);
@@ -181,7 +187,7 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Waits for the short operations that outlast a stop, and publishes their results.
+    /// Waits for the short operations that may finish after a stop, and publishes their results.
     pub(super) async fn finish_brief_work(&mut self) {
         let is_brief =
             self.controls.is_setting_limits || self.controls.steering.reversible.has_request();
@@ -249,9 +255,10 @@ impl ClusterTask<'_> {
         true
     }
 
-    /// Without autoscaling, only what a person has requested here is continued: a clone that is
-    /// on its way, a queue worker that had to finish its jobs, and a release. After a person
-    /// has scaled, so are the droplets that are set aside, and after a take-out an interrupted `up`.
+    /// Continues the work that the user has requested in this process, while autoscaling is off:
+    /// new clones that are still starting, queue workers that are finishing their jobs, and a
+    /// release. A successful manual scaling also retries stuck droplets, and a detach resumes an
+    /// interrupted `up`.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         for goal in self.requested_goals(&evaluation.observation) {
             if let Some(Next::Do(due)) = self.state.next(&goal)
@@ -331,7 +338,8 @@ impl ClusterTask<'_> {
         self.log(start.of_operation(nonce).part_of(self.expected_origins(kind)));
     }
 
-    /// Returns what an operation of this kind would be a part of, by the last refresh.
+    /// Returns the IDs of the earlier operations that an operation of this kind would continue,
+    /// according to the last refresh.
     fn expected_origins(&self, kind: Kind) -> Vec<Nonce> {
         let Some(seen) = self.state.observation() else { return Vec::new() };
         if kind.is_release_step() {
@@ -343,19 +351,20 @@ impl ClusterTask<'_> {
 
         let mut droplets = seen.next_to_recover();
         if droplets.is_empty() {
-            // A replacement reads the cluster itself, and can know earlier that its clone is ready.
+            // A replacement reads the cluster itself, so it can start to finish its clone before
+            // our last refresh shows that the clone is ready.
             droplets.extend(seen.members.iter().find(|member| member.is_being_added()));
         }
         droplets.into_iter().filter_map(|member| seen.unfinished_operation(member)).collect()
     }
 
-    /// Returns a reporter that publishes only the cause of a running operation. The screen counts
-    /// the droplets itself, because those of the decision get outdated.
+    /// Returns a reporter that shortens the reason of a running operation to its cause. The droplet
+    /// counts in the full reason soon become outdated, so the screen shows its own.
     fn reporter_with_cause(&self, cause: String) -> Reporter {
         let report = Arc::clone(&self.reporter);
         let superseded = self.controls.progress_guard.token().clone();
         Arc::new(move |state: &OperationState| {
-            // The screen may be showing the next operation by now.
+            // Drop the report, because the screen may be showing the next operation by now.
             if superseded.is_cancelled() {
                 return;
             }
@@ -377,7 +386,8 @@ impl ClusterTask<'_> {
         self.publish_queue();
     }
 
-    /// Counts and logs an operation that has ended. A queue worker's two-part removal counts once.
+    /// Counts and logs an operation that has ended. Removing a queue worker takes two operations,
+    /// which count as one.
     pub(super) fn record_end(&mut self, operation: &OperationState, was_preempted: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
@@ -401,7 +411,8 @@ impl ClusterTask<'_> {
         let end = EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome };
         let mut origins = operation.part_of();
         if origins.is_empty() && kind.is_release_step() {
-            // The step has ended before it had the lock.
+            // The step has ended before it got the lock, so it does not know which release it
+            // belongs to.
             origins = self.expected_origins(kind);
         }
         self.log(end.of_operation(&operation.nonce).part_of(origins));
@@ -458,7 +469,8 @@ impl ClusterTask<'_> {
             return;
         }
 
-        // After a refresh, a refused operation would immediately be started again.
+        // Do not refresh right after a refusal, because that would start the refused operation
+        // again. The exception is a confirmed change that is waiting and could start now.
         let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
         let is_person_waiting = had_resize || self.inbox.queue.others().next().is_some();
         if !was_refused || (is_person_waiting && !end.was_locked_out()) {
@@ -468,14 +480,15 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.
+/// Returns true if a scaling or a recovery has fully succeeded. Only that triggers a retry of stuck
+/// droplets, so a failed retry does not trigger another.
 fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind, Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)
         && operation.on_their_way().is_empty()
 }
 
-/// Returns true if a take-out has overtaken an interrupted `up` that no other process will finish.
+/// Returns true if a detach has overtaken an interrupted `up` that no other process will finish.
 fn has_passed_addition(
     operation: &OperationState,
     observation: &Observation,

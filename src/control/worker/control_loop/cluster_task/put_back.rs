@@ -1,4 +1,5 @@
-//! Passes a person's wish to keep a clone on to the scale-down that is removing it.
+//! Cancels the removal of a clone that the user wants to keep, whether its scale-down is waiting or
+//! already running.
 
 use super::ClusterTask;
 use super::queue::Lane;

@@ -22,7 +22,8 @@ pub struct RunningReplacement {
     pub(super) workflow: Workflow<Removal>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
-    /// The clone that its scale-down removes, which is the new one if errors have risen with it.
+    /// The clone that the scale-down removes. That is the new clone if server errors have risen
+    /// with it.
     leaving: DropletId,
 }
 
@@ -33,7 +34,7 @@ impl RunningReplacement {
     }
 }
 
-/// The next step removes this clone.
+/// Announces the clone that the replacement's next step removes.
 pub(super) struct Removal(DropletId);
 
 impl ClusterTask<'_> {
@@ -98,7 +99,8 @@ impl ClusterTask<'_> {
             }
             Some(WorkflowEvent::Own(Removal(clone))) => running.leaving = clone,
             Some(WorkflowEvent::Message(level, text)) => {
-                // Other machines only have the rows of the steps, so a remark is a detail of the last one.
+                // List the message under the last step, because other machines only know the steps,
+                // and all should show the same rows.
                 let operation = running.announced.clone();
                 let message = EventKind::Finding { level, droplet, text };
                 self.log(NewEvent { operation, ..message.into() });
@@ -138,7 +140,7 @@ async fn replace(mut replacement: Replacement, mut context: WorkflowContext<Remo
     let observation = driver.observation.as_deref();
     let result = replacement.describe(observation).to_advice();
     match end {
-        // The event of its only operation says the same.
+        // A plain deletion needs no summary, because the event of its scale-down says the same.
         Ok(()) if replacement.only_deletes && replacement.is_removed() => {}
         Ok(()) => events.send(WorkflowEvent::Message(Level::Info, result)),
         Err(error) => {

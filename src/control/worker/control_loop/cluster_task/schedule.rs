@@ -15,14 +15,16 @@ const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// However quickly dialogs are opened, the lock is read for them at most this often.
+/// The shortest interval between two reads of the lock, however quickly the user opens dialogs.
 const MIN_LOCK_READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this many poll intervals in one phase, and `MIN_LONG_PHASE`, an operation is only waiting.
+/// An operation counts as merely waiting once a phase has lasted this many poll intervals, and at
+/// least `MIN_LONG_PHASE`.
 const LONG_PHASE_POLLS: u32 = 2;
 const MIN_LONG_PHASE: Duration = Duration::from_secs(60);
 
-/// The server's clock and the local one drift apart by a few milliseconds between two readings.
+/// The time of the next refresh is only published again if it moves by at least this much. Smaller
+/// differences come from drift between the server's clock and the local one.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
 
 impl ClusterTask<'_> {
@@ -31,8 +33,8 @@ impl ClusterTask<'_> {
         self.schedule();
     }
 
-    /// Reads the base droplet, whose tags hold the lock and the records of all machines, and refreshes
-    /// if those tags have changed. If the request fails, the refresh reports why.
+    /// Reads the base droplet, whose tags hold the lock and the records of all machines, and
+    /// refreshes if those tags have changed. If the request fails, the refresh reports why.
     pub(super) fn read_lock(&mut self) {
         let Some(base) = self.state.observation().and_then(Observation::base_member) else {
             return;
@@ -55,7 +57,8 @@ impl ClusterTask<'_> {
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
         let awaits_lock = self.inbox.queue.needs_lock();
-        // Autoscaling goes on as soon as a person on another machine has had their turn.
+        // Poll often while another machine has requested the lock, so that autoscaling resumes as
+        // soon as that change is done.
         let observation = self.state.observation();
         let awaits_person = self.state.auto
             && observation.is_some_and(|seen| seen.waiting_person(&self.state.spec).is_some());
@@ -74,8 +77,9 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Returns the refresh interval during an operation. It is longer for many clones and for
-    /// releases, which need the requests themselves, and during a long wait, when nothing changes.
+    /// Returns the refresh interval during an operation. It is longer for many clones and during a
+    /// release, because such operations need the API requests themselves. It is also longer during
+    /// a long wait, when nothing changes.
     fn interval_during_operation(&self) -> Duration {
         let is_releasing =
             self.state.observation().is_some_and(|observation| observation.releasing.is_some());
@@ -106,7 +110,8 @@ impl ClusterTask<'_> {
         let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };
         self.next_refresh = due.max(now);
 
-        // The published time stays during a refresh, because it shows that the refresh hangs.
+        // Do not move the published time during a refresh. A time in the past is how the screen
+        // notices that a refresh hangs.
         let is_refreshing = self.refresh_started > self.last_refresh;
         if !is_refreshing {
             self.publish_next_refresh(self.next_refresh - now);
@@ -115,7 +120,8 @@ impl ClusterTask<'_> {
 
     fn next_regular_refresh(&self) -> Instant {
         let interval = self.refresh_interval();
-        // Refreshing a large cluster takes a good part of its interval.
+        // A large cluster has a longer interval. Count that one from the start of the last refresh,
+        // because the refresh itself takes much of it.
         let stretched = match self.state.observation() {
             Some(observation) => observation.refresh_interval(interval),
             None => interval,

@@ -64,7 +64,8 @@ impl ClusterTask<'_> {
         self.inbox.series = Some(RunningSeries { workflow, is_stopped_by_release: false });
     }
 
-    /// Returns the chosen droplets that are not being removed. A login to one that is may well fail.
+    /// Returns the chosen droplets that are not being removed. Only these get a test login, because
+    /// a login to a droplet that is shutting down may fail.
     fn find_staying(&self, chosen: &[SeriesDroplet]) -> Vec<Droplet> {
         let Some(expected) = ExpectedCluster::after_running_work(&self.state) else {
             return Vec::new();
@@ -93,7 +94,8 @@ impl ClusterTask<'_> {
         self.change_series(|state| state.is_halting = true);
     }
 
-    /// Stops the series after its present step, because a release replaces the droplets that are left.
+    /// Stops the series after its present step, because a release replaces the droplets that are
+    /// left.
     pub(super) fn halt_series_for_release(&mut self) {
         if let Some(running) = &mut self.inbox.series {
             running.is_stopped_by_release = true;
@@ -101,7 +103,8 @@ impl ClusterTask<'_> {
         self.halt_series();
     }
 
-    /// Publishes how a stop ends the series, so that the program can say how to go on.
+    /// Waits for a stopped series to end and publishes its result, so that the program can tell the
+    /// user how to continue.
     pub(super) async fn follow_series_to_end(&mut self) {
         while let Some(running) = &mut self.inbox.series {
             let event = running.workflow.events.recv().await;
@@ -172,7 +175,8 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Returns the droplet of the running step. Its operation only names that once it has the lock.
+    /// Returns the droplet of the running step, if there is exactly one. The operation itself only
+    /// reports its droplet once it has the lock.
     fn droplet_of_step(&self) -> Option<DropletId> {
         let state = self.state.series.as_ref().filter(|state| state.started_at.is_some())?;
         let mut batch = state.series.next_batch();
@@ -188,7 +192,7 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Tries the logins to `droplets` if the series has a command, and then runs it.
+/// Runs a series. If the series has a command, the logins to `droplets` are tested first.
 async fn run(
     mut series: RollingSeries,
     droplets: Vec<Droplet>,
@@ -237,7 +241,8 @@ async fn drive(
             let failure = series.describe_failed_command(&error, driver.last_end.as_ref());
             // After a stop, the process exits too soon for another operation.
             if failure.is_some() && !driver.stop.now.is_cancelled() {
-                // Its operation is an event, and a droplet that stays out is a problem of the cluster.
+                // Ignore the result. The recovery logs its own event, and a droplet that stays out
+                // is reported as a problem of the cluster.
                 let _ = driver.put_back_after_command().await;
             }
             Some(failure.unwrap_or_else(|| error.describe()))

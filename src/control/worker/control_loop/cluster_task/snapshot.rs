@@ -62,7 +62,7 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Starts the release, unless another one has taken its place.
+    /// Starts the release once its snapshot is finished, unless another release has superseded it.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, Advice>) {
         let release = self.inbox.queue.get(Lane::Snapshot);
         if release.and_then(WaitingChange::awaited_snapshot).is_none_or(|it| it.snapshot != name) {

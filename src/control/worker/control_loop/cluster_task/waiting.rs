@@ -1,6 +1,6 @@
-//! Connects the queue of confirmed changes to the cluster: tells it what has happened, and carries out
-//! its answers. While a change waits, this preempts the operation that runs here, or tells
-//! other machines that a person waits.
+//! Connects the queue of confirmed changes to the cluster task: tells the queue what has happened,
+//! and carries out the actions that it returns. While a change waits, this module also preempts the
+//! local operation if the change is urgent, or writes a lock request for other machines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,7 +111,7 @@ impl ClusterTask<'_> {
         self.carry_out(action);
     }
 
-    /// Lets the queue go on after any operation.
+    /// Tells the queue that an operation has ended, and carries out the resulting actions.
     pub(super) fn review_queue(&mut self, end: &OperationEnd) {
         let is_stopped = self.shared.stopped.is_cancelled();
         let obstacle = |change: &WaitingChange| {
@@ -123,7 +123,8 @@ impl ClusterTask<'_> {
         };
 
         let mut actions = self.inbox.queue.end_operation(end.was_locked_out(), &obstacle);
-        // Others have added the droplets, and the person still wants to keep those.
+        // Another process has already added the droplets, but the user's limits that keep them
+        // still have to be written.
         if let [Action::EndResize(resize), ..] = &actions[..]
             && matches!(end.outdated(), Some(Outdated::Reached { .. }))
         {
@@ -134,7 +135,7 @@ impl ClusterTask<'_> {
         self.carry_out(actions);
     }
 
-    /// Does what the queue has answered, and publishes what still waits.
+    /// Carries out the queue's actions, and publishes the changes that are still waiting.
     pub(super) fn carry_out(&mut self, actions: impl IntoIterator<Item = Action>) {
         for action in actions {
             match action {
@@ -166,7 +167,8 @@ impl ClusterTask<'_> {
 
     /// Records a confirmed change that will not start, and reports it.
     pub(super) fn cancel(&mut self, change: &WaitingChange, why: Cancellation) {
-        // The running operation can take a resize at any moment.
+        // The running operation can take the resize at any moment. If it already has, it is too
+        // late to cancel.
         if let Some(resize) = change.resize()
             && self.inbox.resize.replace(None).is_none()
         {
@@ -205,7 +207,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Writes the limits of a resize that has started, unless somebody has set others meanwhile.
+    /// Writes the temporary limits that keep the droplet count of a started resize, unless someone
+    /// has set other limits meanwhile.
     fn keep_count(&mut self, resize: &Resize) {
         let Some(limits) = resize.keep else { return };
         let Some(observation) = self.state.observation() else { return };
@@ -238,13 +241,15 @@ impl ClusterTask<'_> {
         Vec::new()
     }
 
-    /// Returns what the dialog would warn of now. A refusal is left to the operation.
+    /// Returns the warnings that the confirmation dialog would show now. Returns `None` if the plan
+    /// is refused, because the operation reports that itself.
     fn warnings(&self, change: &WaitingChange) -> Option<Warnings> {
         // Each step of a release checks the cluster itself, and so does a resize.
         if change.kind().whole() == Kind::Deploy || !change.may_wait() {
             return None;
         }
-        // The droplet may be failing its requests, and no warning is worth the time for a question.
+        // Never ask again for a detach. The droplet may be failing requests, so no warning is worth
+        // the delay.
         if change.taken_out().is_some() {
             return None;
         }
@@ -260,7 +265,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Returns the urgency with which the waiting changes can get the lock any sooner.
+    /// Returns the urgency to announce for the waiting changes. During an open lock, it is lowered
+    /// if a preemption would not let them start any sooner.
     fn urgency_of_queue(&self) -> Urgency {
         let urgency = self.inbox.queue.urgency();
         let Some(observation) = self.state.observation() else { return urgency };
@@ -272,7 +278,8 @@ impl ClusterTask<'_> {
         self.inbox.queue.urgency_beside_open_lock()
     }
 
-    /// Tells the holder of the lock who waits for it.
+    /// Tells the holder of the lock that a change is waiting: directly if the holder is this task's
+    /// operation, and with a lock request otherwise.
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.inbox.queue;
         let needs_lock = queue.needs_lock();
@@ -281,7 +288,8 @@ impl ClusterTask<'_> {
 
         let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;
         let is_starting = queue.is_starting() || self.has_head_start();
-        // Without current data, the change could not start when the lock is free.
+        // Also withdraw the lock request during an API outage, because the change could not start
+        // even if the lock became free.
         if self.retry_at.is_some() || (!needs_lock && !is_starting) {
             self.inbox.waiting_tag = None;
             return;
@@ -300,8 +308,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Writes the tag of a waiting person, and keeps it until the guard is dropped. The task keeps
-    /// the state's publisher alive, so that a stop waits until the tag is deleted.
+    /// Writes a lock request, and renews it until the guard is dropped. The spawned task keeps the
+    /// state's publisher alive, so that a stop waits until the tag is deleted.
     fn write_waiting_tag(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
         let kind = TagKind::WaitingPerson(urgency);
@@ -316,7 +324,8 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true if a change waits for clones. A number of droplets also does until any are known.
+/// Returns true if a change waits for clones. A resize also counts as waiting until the cluster has
+/// been read for the first time.
 fn awaits_clones(change: &WaitingChange, state: &ClusterState) -> bool {
     let is_unread = change.resize().is_some() && state.observation().is_none();
     is_unread || state.wait_for_clones(change).is_some()

@@ -1,7 +1,9 @@
-//! The bridge to a workflow, which is a series or a replacement. A driver runs it beside this task, like
-//! a command on another machine, so that autoscaling goes on between its steps.
+//! Connects the cluster task to a workflow, which is a series or a replacement. A driver runs the
+//! workflow in a separate task, like a command on another machine, so that autoscaling goes on
+//! between its steps.
 //!
-//! The task sends each reload of the configuration and any stop across, and gets events back.
+//! The cluster task sends reloaded configurations and stop requests to the workflow, and receives
+//! its events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +29,7 @@ pub(super) struct Workflow<E> {
 pub(super) enum WorkflowEvent<E> {
     Progress(OperationState),
     Message(Level, Advice),
-    /// What only this kind of workflow reports.
+    /// An event that is specific to this kind of workflow.
     Own(E),
 }
 
@@ -40,7 +42,7 @@ impl<E> EventSender<E> {
     }
 }
 
-/// The task, as a workflow sees it.
+/// The workflow's side of the connection to the cluster task.
 pub(super) struct WorkflowContext<E> {
     pub controller: Controller,
     pub stop: StopRequest,
@@ -92,7 +94,8 @@ impl ClusterTask<'_> {
         let running = Box::pin(work(context));
         tokio::spawn(async move {
             running.await;
-            // This has kept the state's publisher alive, so that a stop waits for the workflow.
+            // Holding `shared` until here keeps the state's publisher alive, so that a stop waits
+            // for the workflow.
             drop(shared);
         });
         Workflow { events: receiver, stop }

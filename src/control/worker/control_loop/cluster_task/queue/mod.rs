@@ -1,30 +1,31 @@
 //! The confirmed changes that have not run yet. This is a state machine without a clock or I/O:
-//! `ClusterTask` tells it what has happened, and carries out the [`Action`]s that it answers with.
-//! Whether a change has to wait at all is a question for `start_time`.
+//! `ClusterTask` tells it what has happened, and carries out the [`Action`]s that it returns.
+//! `start_time` decides whether a change has to wait at all.
 //!
-//! Each [`Lane`] has at most one entry, so a number of droplets and another change wait side by side.
-//! Every take-out (`D`) has a lane of its own. It follows the rules for another change, but goes before
-//! that change, and only supersedes one for the same droplet.
+//! Each [`Lane`] holds at most one entry, so a resize and another change can wait side by side.
+//! Every detach (`D`) has its own lane. A detach follows the rules for another change, but starts
+//! before that change, and only supersedes a change for the same droplet.
 //!
-//! | what happens | a number of droplets (`u`, `d`) | another change (such as `b`) | a release that needs a snapshot |
+//! | what happens | a resize (`u`, `d`) | another change (such as `b`) | a release that needs a snapshot |
 //! |---|---|---|---|
-//! | It is confirmed | Adjusts the number that waits. | Starts if nothing is in its way. Otherwise it waits, and supersedes the change that waits. | Waits for its snapshot, and supersedes any release that waits. |
+//! | It is confirmed | Replaces the waiting resize. | Starts if nothing is in its way. Otherwise it waits, and supersedes the change that waits. | Waits for its snapshot, and supersedes any release that waits. |
 //! | Any other release is confirmed | | | Is superseded. |
 //! | It waits for | the creation of a clone that it removes, and its turn | new clones that the minimum needs, and its turn | its snapshot, and then like another change |
-//! | The cluster is free | Starts second, but an addition starts before a later change that is not urgent, such as `b`, or that needs it. | Otherwise starts first, unless its plan has gained a warning. | |
-//! | An earlier operation is unfinished | A recovery runs first. It then waits for its turn again. | A recovery runs first. It follows at once. | |
-//! | That recovery fails on its droplets | Goes on beside them. | Goes on beside them. | |
-//! | That recovery fails before it works on any | Is cancelled. | Is cancelled. | |
+//! | The cluster is free | Starts after the other change. But an addition starts first if that change was confirmed later, and either is not urgent or needs the new clones. | Starts first, apart from that exception. Is cancelled if its plan has gained a warning. | |
+//! | An earlier operation is unfinished | A recovery runs first. The resize then waits for its turn again. | A recovery runs first. The change follows at once. | |
+//! | That recovery fails on its droplets | Runs anyway. | Runs anyway. | |
+//! | That recovery fails before it works on any droplet | Is cancelled. | Is cancelled. | |
 //! | Another machine gets the lock first | Waits again. | Waits again, unless another change waits by now. | |
-//! | It is withdrawn | Is cancelled, until its operation has locked the cluster. | Is cancelled, until it has started. | |
+//! | It is withdrawn | Is cancelled, unless its operation has locked the cluster. | Is cancelled, unless it has started. | |
 //! | An operation crashes | Is cancelled. | Is cancelled. | Stays. |
 //! | The task crashes | Is cancelled. | Stays, unless it has started. | Is cancelled. |
 //! | The configuration changes | Stays. | Stays. | Is cancelled. |
 //! | dropscale exits, as when its terminal is lost | Is cancelled. | Is cancelled. | Is cancelled. |
 //!
-//! Every cancellation is recorded in the history. Autoscaling starts nothing while a change only waits
-//! for its turn. While the API cannot be read, nothing starts, and nothing is cancelled. A scaling that
-//! the service's URL has asked for only waits for a recovery, because its caller expects an answer.
+//! Every cancellation is recorded in the history file. Autoscaling starts nothing while a change
+//! only waits for its turn. While the API cannot be read, nothing starts, and nothing is cancelled.
+//! A scaling that was requested through the service's URL waits for nothing but a recovery, because
+//! its caller expects an answer.
 
 #[cfg(test)]
 mod tests;
@@ -41,7 +42,7 @@ use crate::model::policy::Warnings;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
     Resize,
-    /// The take-outs are numbered in the order of their confirmation.
+    /// A detach. The number gives the order in which the detaches were confirmed.
     TakeOut(u64),
     Change,
     Snapshot,
@@ -56,11 +57,12 @@ enum Wait {
     Clones,
     /// The end of the running operation, here or on another machine.
     Turn,
-    /// Like `Turn`, for a resize that needs no further recovery.
+    /// Like `Turn`, for a resize whose recovery has already run.
     TurnAfterRecovery,
     /// The end of the recovery that was started for it.
     Recovery,
-    /// Its own operation is locking the cluster, and another machine can still be faster.
+    /// The lock. The entry's operation has started to acquire it, but another machine can still get
+    /// it first.
     Lock,
 }
 
@@ -70,9 +72,10 @@ pub struct Entry {
     /// The warnings that the plan had when it was confirmed.
     pub accepted: Warnings,
     waits_for: Wait,
-    /// The lane in which it waits, and to which it returns if it loses the lock.
+    /// The lane in which the change waits, and to which it returns if another machine gets the lock
+    /// first.
     pub lane: Lane,
-    /// Whether it was confirmed after the addition that waits, and yields to it.
+    /// Whether the change was confirmed after the waiting addition, and so starts after it.
     follows_addition: bool,
 }
 
@@ -88,7 +91,8 @@ pub enum Action {
     /// Run this recovery first.
     Recover(Operation),
     Cancel(WaitingChange, Cancellation),
-    /// The operation of a resize has ended without taking it, and has reported why.
+    /// The resize's operation has ended before it could apply the resize, and has already reported
+    /// why.
     EndResize(Resize),
 }
 
@@ -98,14 +102,16 @@ type Obstacle<'a> = &'a dyn Fn(&WaitingChange) -> Option<Cancellation>;
 #[derive(Debug, Clone, Default)]
 pub struct Queue {
     entries: BTreeMap<Lane, Entry>,
-    /// Whether the last operation was that of a change, and has lost the lock to another machine.
+    /// Whether the last operation belonged to a confirmed change, and found that another machine
+    /// had taken the lock first.
     pub was_locked_out: bool,
-    /// How many take-outs have been confirmed.
+    /// How many detaches have been confirmed.
     take_outs: u64,
 }
 
 impl Queue {
-    /// Starts a confirmed change, or lets it wait. A number of droplets always waits for fresh data.
+    /// Starts a confirmed change, or queues it. A resize is always queued, because it has to start
+    /// from fresh data.
     pub fn confirm(
         &mut self,
         change: WaitingChange,
@@ -126,7 +132,7 @@ impl Queue {
         }
     }
 
-    /// Lets a confirmed change wait.
+    /// Queues a confirmed change.
     pub fn wait(&mut self, change: WaitingChange, accepted: Warnings) -> Vec<Action> {
         let entry = self.new_entry(change, accepted);
         self.insert(entry)
@@ -149,7 +155,8 @@ impl Queue {
 
     fn insert(&mut self, entry: Entry) -> Vec<Action> {
         let mut actions = self.supersede(&entry.change);
-        // Such a rollback only cancels the release that waits for this snapshot.
+        // Rolling back a release whose snapshot is still being taken only cancels that release, so
+        // there is nothing to queue.
         if entry.change.awaited_snapshot().is_some_and(Deployment::is_rollback) {
             return actions;
         }
@@ -157,7 +164,8 @@ impl Queue {
         if entry.lane != Lane::Resize {
             actions.extend(self.cancel(entry.lane, Cancellation::Superseded));
         } else if self.addition().is_none() {
-            // Only an addition that is adjusted keeps its place.
+            // A new resize goes behind the changes that already wait. It only keeps an earlier
+            // position if it adjusts a waiting addition.
             for earlier in self.entries.values_mut() {
                 earlier.follows_addition = false;
             }
@@ -193,7 +201,8 @@ impl Queue {
             _ => (Wait::Lock, Action::Run(entry.change.clone())),
         };
 
-        // A take-out beside an open lock leaves the entry to the change that has started earlier.
+        // A detach that runs during another change's open lock must not overwrite that change's
+        // `Started` entry.
         let is_beside =
             entry.change.taken_out().is_some() && self.entries.contains_key(&Lane::Started);
         // A replacement needs no entry, because its driver waits for the lock.
@@ -251,13 +260,14 @@ impl Queue {
         }
     }
 
-    /// Removes an entry that has nothing to wait for here any more: an operation has taken the resize,
-    /// the snapshot has ended, or a change has locked the cluster and released it again.
+    /// Removes an entry that no longer needs the queue: a resize that an operation has taken, a
+    /// release whose snapshot is finished, or a change that has already had the lock.
     pub fn take(&mut self, lane: Lane) -> Option<WaitingChange> {
         self.entries.remove(&lane).map(|entry| entry.change)
     }
 
-    /// Removes a take-out from the queue once it runs in its own task, which waits for the lock.
+    /// Removes a detach from the queue once it runs in its own task, which waits for the lock
+    /// itself.
     pub fn continue_beside(&mut self, take_out: &Operation) {
         if self
             .entries
@@ -346,7 +356,8 @@ impl Queue {
         self.entries.get(&lane).filter(|entry| entry.is_due())
     }
 
-    /// Returns the take-outs in their order, and then the other change that is no number of droplets.
+    /// Returns the waiting detaches in the order of their confirmation, followed by the entry of
+    /// `Lane::Change`.
     pub fn others(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.entries.range(Lane::TakeOut(0)..=Lane::Change).map(|(_, entry)| entry)
     }
@@ -383,8 +394,8 @@ impl Queue {
         take_outs.last().map(|entry| &entry.change)
     }
 
-    /// Returns the waiting addition, if a new change yields to it. The addition may be meant to make
-    /// room for that change.
+    /// Returns the waiting addition if a new change has to start after it. The user may have
+    /// requested the addition so that the cluster can spare a droplet for that change.
     fn addition_ahead_of(&self, new: &WaitingChange) -> Option<&WaitingChange> {
         if new.urgency() == Urgency::Next { self.addition() } else { None }
     }
@@ -400,13 +411,13 @@ impl Queue {
         entries.filter(|it| it.waits_for != Wait::Lock).map(|it| &it.change)
     }
 
-    /// Returns all changes that wait, starting with the number of droplets.
+    /// Returns all waiting changes, starting with the resize.
     pub fn changes(&self) -> impl Iterator<Item = &WaitingChange> {
         self.entries.keys().filter_map(|lane| self.get(*lane))
     }
 
-    /// Returns true while a change waits for nothing but the lock. One that waits for a new clone must
-    /// not hold up the operation that adds it.
+    /// Returns true while a change waits for nothing but the lock. A change that waits for a new
+    /// clone does not count, because it must not hold up the operation that adds the clone.
     pub fn needs_lock(&self) -> bool {
         let resize = self.entries.get(&Lane::Resize);
         self.others().any(Entry::is_due) || resize.is_some_and(|it| it.waits_for != Wait::Clones)
@@ -418,8 +429,8 @@ impl Queue {
         due.map(|entry| entry.change.urgency()).max().unwrap_or_default()
     }
 
-    /// Like [`Self::urgency`], while a lock is open. A change that cannot pass that lock would gain
-    /// nothing if an addition stepped aside.
+    /// Like [`Self::urgency`], for use while a lock is open. Only a change that may run during an
+    /// open lock counts as urgent, because preempting an addition would not help any other.
     pub fn urgency_beside_open_lock(&self) -> Urgency {
         let can_pass =
             |entry: &Entry| entry.change.operation().is_some_and(Operation::passes_open_lock);
@@ -430,12 +441,14 @@ impl Queue {
         }
     }
 
-    /// Returns true while a change has started that would wait again if it lost the lock.
+    /// Returns true if a change has started that would be queued again if another machine got the
+    /// lock first.
     pub fn is_starting(&self) -> bool {
         self.entries.get(&Lane::Started).is_some_and(|entry| entry.change.may_wait())
     }
 
-    /// Returns true if the running operation is for a change that waits again if it loses the lock.
+    /// Returns true if the running operation belongs to a change or a resize that would be queued
+    /// again if another machine got the lock first.
     pub fn outlasts_lost_lock(&self) -> bool {
         let is_started = |entry: &Entry| matches!(entry.waits_for, Wait::Recovery | Wait::Lock);
         self.is_starting() || self.entries.get(&Lane::Resize).is_some_and(is_started)

@@ -1,4 +1,4 @@
-//! Every sequence of up to six events, against the laws of the queue.
+//! Checks the queue's invariants for every sequence of up to six events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ enum Event {
     },
     /// A refresh shows that the changes need clones.
     AwaitClones,
-    /// The running operation locks the cluster, and ends well.
+    /// The running operation locks the cluster and succeeds.
     Succeed,
     Fail,
     LoseLock,
@@ -58,7 +58,8 @@ enum Running {
     Change(u64),
 }
 
-/// A queue with a small `ClusterTask` around it. Each change carries its number.
+/// A queue with a minimal model of `ClusterTask` around it. Each change contains a number that
+/// identifies it.
 #[derive(Clone)]
 struct World {
     queue: Queue,
@@ -128,7 +129,8 @@ impl World {
                 Action::Recover(_) => self.start(Running::Other),
                 Action::EndResize(resize) => self.close(resize.count as u64),
                 Action::Cancel(change, _) => {
-                    // The operation of a resize finds that it is withdrawn.
+                    // If a cancelled resize already has a running operation, that operation
+                    // continues without it.
                     if self.running == Running::Change(number_of(&change)) {
                         self.running = Running::Other;
                     }
@@ -256,7 +258,7 @@ impl World {
         assert!(!does_any_wait || self.queue.changes().next().is_some(), "law 2");
     }
 
-    /// Describes all that later events depend on.
+    /// Returns a key that contains all state on which later events depend.
     fn key(&self) -> String {
         let describe = |(lane, entry): (&Lane, &Entry)| {
             (*lane, entry.waits_for, entry.change.kind().key(), number_of(&entry.change))
@@ -266,7 +268,8 @@ impl World {
     }
 }
 
-/// Sequences that lead to the same state have the same future, so each state is only continued once.
+/// Sequences that lead to the same state have the same future, so each state is only continued
+/// once.
 #[test]
 fn the_laws_of_the_queue_hold_for_every_sequence_of_six_events() {
     let start = World {
