@@ -1,5 +1,5 @@
-//! What a person or systemd starts: the commands, the service, and what both need of the process
-//! and its console.
+//! What a person or systemd starts: the `commands` and the `service`. `program` has what both need,
+//! such as options, console output and signal handling.
 
 pub mod commands;
 pub(crate) mod program;

@@ -1,8 +1,8 @@
 //! Reads a cluster, applies the rules of the model, changes the cluster, and records that. Nothing
 //! here knows how it is displayed.
 //!
-//! `observe` reads, `next` chooses the operation that is due, `scaling` carries it out, and `worker` is
-//! the loop around them.
+//! `observe` reads, `next` chooses the operation that is due, `scaling` carries it out, and
+//! `worker` is the loop around them.
 
 pub mod backtest;
 pub mod doctor;

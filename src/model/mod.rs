@@ -1,4 +1,4 @@
-//! What a cluster is, and the rules for it: how many droplets it needs, how a release goes on, and
+//! What a cluster is, and the rules for it: how many droplets it needs, how a release proceeds, and
 //! what is wrong. There is no I/O and no clock here, so equal inputs always give equal results.
 
 pub mod cluster;

@@ -21,12 +21,12 @@ pub enum State {
     },
     Active,
     ShuttingDown {
-        /// When it is off, in milliseconds since 1970.
+        /// When the droplet finishes shutting down, in milliseconds since 1970.
         off_at_ms: i64,
     },
     Off,
     PoweringOn {
-        /// When it is on, in milliseconds since 1970.
+        /// When the droplet finishes powering on, in milliseconds since 1970.
         active_at_ms: i64,
     },
 }

@@ -1,12 +1,12 @@
 //! A simulated DigitalOcean account: droplets boot, take load, report metrics late, and fail.
 //! `dropscale demo` runs on it, and so do the tests.
 //!
-//! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload`,
-//! `clients`, `trouble`, `application` and `machine` produce its load, `telemetry` records its
-//! metrics, and `logs` and `live` derive logs and programs from them. `first_minute` has the
-//! droplets' SSH servers, and `reports` other forms that the load balancer's metrics may have.
-//! [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares no code with
-//! the real client, so that each checks the other.
+//! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload`, `clients`,
+//! `trouble`, `application` and `machine` produce its load, `telemetry` records its metrics, and
+//! `logs` and `live` derive logs and programs from them. `first_minute` has the droplets' SSH
+//! servers, and `reports` other forms that the load balancer's metrics may have. [`SimulatedCloud`]
+//! serves the account in memory, and `http` serves it over the real protocol. The simulator shares
+//! no code with the real client, so that each checks the other.
 
 mod access;
 mod application;

@@ -3,15 +3,15 @@
 //! `app` holds the open `tab` and the overlay in front of it. Each page in `pages` and each overlay
 //! in `overlays` is a `view::View` with its own state, keys and drawing. `widgets` has what they
 //! share, `status` the state of a cluster, `theme` the colours, and `frame` the rows around a page.
-//! `event_loop` connects the app to the terminal, the control loop and the `feeds`. `keyboard` keeps
-//! text from changing anything, and `terminal` writes each frame at once and always restores the
-//! terminal.
+//! `event_loop` connects the app to the terminal, the control loop and the `feeds`. `keyboard`
+//! keeps stray text from triggering changes, and `terminal` writes each frame at once and always
+//! restores the terminal.
 //!
-//! The terminal is only asked for its background, and no frame waits for the answer. Copied text
-//! leaves with the next frame as an escape sequence, and a separate thread saves files so that a
-//! slow disk blocks nothing. A click refers to the last frame, and counts only if it is released on
-//! the same item. The last step of each frame removes control characters, and in ASCII mode
-//! everything that is not ASCII.
+//! The only query sent to the terminal is for its background colour, and no frame waits for the
+//! answer. Copied text is sent with the next frame as an escape sequence, and a separate thread
+//! saves files so that a slow disk blocks nothing. A click refers to the last frame, and counts
+//! only if it is released on the same item. The last step of each frame removes control characters,
+//! and in ASCII mode everything that is not ASCII.
 //!
 //! A figure that can appear twice on a screen comes from `status::figures`. At every terminal size
 //! up to 300×100, nothing is drawn outside its area, and nothing is expressed by colour alone.

@@ -1,6 +1,6 @@
-//! The commands, each with its arguments, in a folder for each section of `--help`. `command_line` lists and
-//! parses them. `operator` runs their operations, `steps` shows the progress, and `text` formats
-//! results for people.
+//! The commands, each with its arguments, in a folder for each section of `--help`. `command_line`
+//! lists and parses them. `operator` runs their operations, `steps` shows the progress, and `text`
+//! formats results for people.
 
 pub(crate) mod command_line;
 mod consent;

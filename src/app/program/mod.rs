@@ -1,6 +1,7 @@
 //! What all commands and the service need: the global options, the configured cluster (`session`)
-//! and changes of its file, the standard streams (`console`), progress (`screen`), exit codes, signals, the program's
-//! own log (`diagnostics`), and the documents for other programs (`json`).
+//! and reloads of its configuration (`config_watch`), the standard streams (`console`), progress
+//! (`screen`), exit codes, signals, the program's own log (`diagnostics`), and the documents for
+//! other programs (`json`).
 
 pub mod auto;
 pub mod capture;

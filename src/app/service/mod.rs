@@ -2,13 +2,14 @@
 //!
 //! `clusters` runs the control loops, and `documents` prints their evaluations for programs.
 //! `alerts` finds events that users should know about, `incident` sums them up at their end,
-//! `notify` queues each `notification`, and `send` sends one. `server` answers HTTP requests with the
-//! page of `metrics` and the operations of `function`.
+//! `notify` queues each `notification`, and `send` sends one. `server` answers HTTP requests: it
+//! serves the Prometheus `metrics`, and the operations of `scale.go` in `function`.
 //!
-//! Each cluster has the control loop of the interface to itself, so a new configuration restarts
-//! only the clusters that it changes. Metrics, health, notifications and the `scale.go` documents
-//! read the published state. Only a request with the secret can start an operation, and refusing
-//! one costs no API request. The only API request that a reader can cause is cached for a minute.
+//! Each cluster has its own instance of the control loop that the interface also uses, so a new
+//! configuration restarts only the clusters that it changes. Metrics, health, notifications and the
+//! `scale.go` documents read the published state. Only a request with the secret can start an
+//! operation, and refusing one costs no API request. A client that only reads can cause just one
+//! API request, whose result is cached for a minute.
 
 mod alerts;
 mod args;

@@ -1,5 +1,5 @@
 //! Key bindings. The table in `table` is the source for key handling, the help, the footer, the
-//! command palette, the configuration and the documentation, which all call a key by
+//! command palette, the configuration and the documentation, which all take an action's name from
 //! `KeyAction::label`. `overrides` applies the key bindings from the configuration.
 
 mod action;

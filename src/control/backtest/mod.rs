@@ -1,6 +1,6 @@
 //! Replays past traffic to show what a policy would have done and what it would have cost. The
-//! decisions come from the same code as those of `auto`. How droplets behave is a model: see
-//! [`replay`]. Pure functions without I/O or clock.
+//! decisions come from the same code as those of `auto`. The droplets are simulated by a model,
+//! which [`replay`] describes. This module has no I/O and no clock.
 
 mod bottlenecks;
 pub(crate) mod chart;

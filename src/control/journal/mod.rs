@@ -1,6 +1,6 @@
-//! The journal: a local file that records what was done to a cluster, by whom and why. It has one
-//! line of JSON per step of an operation. No decision reads it, and scaling continues if it cannot
-//! be written.
+//! The history file, called the journal in code: a local file that records what was done to a
+//! cluster, by whom and why. It has one line of JSON per step of an operation. No decision reads
+//! it, and scaling continues if it cannot be written.
 //!
 //! [`Journal`] records operations, `steps` finds out what is new in an operation, `Record` is a
 //! line, [`JournalWriter`] writes lines from its own thread, `file` rotates the files, and [`read`]

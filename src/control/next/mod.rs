@@ -1,10 +1,12 @@
-//! What comes next for a [`Goal`]: `next` answers with do, wait, blocked or done. The driver of
-//! the commands and the loop of the service act on that answer, and dry runs, `status` and
+//! Chooses the next step towards a [`Goal`]: `next` answers with do, wait, blocked or done. The
+//! commands' driver and the control loop act on that answer, and dry runs, `status` and
 //! notifications show it. This module does no I/O and has no clock.
 //!
-//! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers
-//! with their words. `turn` decides between the steps of a series, and `waiting` plans what has to
-//! wait for another operation. `busy` tells the work of autoscaling from that of others.
+//! `autoscale`, `finish`, `idle`, `request` and `release` have the rules for the goals, and
+//! `answer` has the answers and their messages. `turn` decides whether the next step of a series
+//! may start, and `waiting` plans a change that has to wait for another operation. `busy`
+//! distinguishes autoscaling's work from that of others, and `lock_wait` limits how long an urgent
+//! command waits for the lock.
 
 mod answer;
 mod autoscale;

@@ -263,8 +263,9 @@ fn may_overstate(load: RemainingLoad, step: RollingStep<'_>, situation: Situatio
     elapsed(changed_at, observation.at) < spec.timing.metrics_step * SETTLING_STEPS
 }
 
-/// Returns true if the newest sample may hide an overload. While droplets come and go, it can lack
-/// the work of those that the health checks have not counted yet.
+/// Returns true if the newest CPU sample predates the end of the previous step, and correcting it
+/// for that step's droplets would show an overload. Such a sample can understate the load, because
+/// it omits the work of droplets that the health checks had not counted yet.
 fn may_understate(load: RemainingLoad, step: RollingStep<'_>, observation: &Observation) -> bool {
     let Some(previous_at) = step.previous_at else { return false };
     let is_older = newest_cpu_sample(observation).is_some_and(|sample| sample.at <= previous_at);

@@ -1,10 +1,12 @@
-//! Keeps what is known about droplets beyond their deletion. Nothing that scales reads it.
+//! Records metrics, events and logs in local files, so that they remain available after a droplet
+//! is deleted. No scaling decision reads the recording.
 //!
-//! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it
-//! from its own thread. `watch` turns the control loop's state into entries, `sampling` adds live
-//! samples, and `final_logs` the logs of failed clones. `reader` collects the entries of a period,
-//! `owner` leaves out those of other accounts, and `replay` arranges them for the screen. `symptom`
-//! and `traffic` are what `incident` needs to find the problems, and `cause` what explains them.
+//! `entry` is the format, `files` names and prunes the files, and `writer` appends to them from its
+//! own thread. `watch` turns the control loop's state into entries, `sampling` adds live samples,
+//! and `final_logs` the logs of failed clones. `reader` collects the entries of a period, `owner`
+//! leaves out those of other accounts, and `replay` arranges them for the screen. `symptom` and
+//! `traffic` record the data in which `incident` finds problems, and `cause` records their likely
+//! cause.
 
 mod cause;
 mod entry;

@@ -1,6 +1,7 @@
 //! Turns an account into a cluster that dropscale can scale. `inventory` reads the account,
-//! `proposal` derives a cluster from it, and `steps` says what is missing. `builder` creates that,
-//! with `snapshot` for the longest step. `undo` removes the cluster's tags.
+//! `proposal` derives a cluster from it, and `steps` says what is missing. `builder` creates the
+//! missing resources, and `snapshot` takes the snapshot, which is the longest step. `undo` removes
+//! the cluster's tags.
 //!
 //! Nothing is remembered between runs. An interrupted run can be repeated because each one starts
 //! from what exists.

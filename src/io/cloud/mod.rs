@@ -2,8 +2,8 @@
 //! HTTP, and `simulator` in memory. `consistent` wraps either, so that reads show the writes before
 //! them.
 //!
-//! The program takes a `dyn Cloud`, because generic code would be compiled again for each cloud, and
-//! in every test.
+//! The program takes a `dyn Cloud`, because generic code would be compiled again for each cloud,
+//! and in every test.
 
 pub(crate) mod authorities;
 mod certificates;

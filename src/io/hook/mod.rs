@@ -1,6 +1,6 @@
 //! Runs the commands that users have configured. `process` runs one on this machine, and `clone`
-//! has those for a cluster's droplets. `contact` distinguishes temporary connection failures from
-//! lasting ones.
+//! has the hooks for a cluster's droplets. `contact` distinguishes temporary connection failures
+//! from lasting ones.
 
 mod clone;
 mod contact;

@@ -1,9 +1,9 @@
-//! A sample of each droplet every second, with its programs.
+//! Live metrics: samples each droplet and its running programs once per second.
 //!
 //! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose
 //! counters `parse` turns into a `sample`. The `sampler` reads many droplets, and `timeline` keeps
-//! their last 15 minutes. `programs`, `peers` and `anomaly` compare them. `periods` sums them up
-//! for the fast path, and `stored` is their form in a recording.
+//! their last 15 minutes. `programs`, `peers` and `anomaly` compare them. `periods` averages the
+//! CPU usage for the fast path, and `stored` is the format of a sample in a recording.
 //!
 //! The probe is one `awk` process, which answers each input line and exits when its input closes.
 //! Only one request is pending at a time, so an overloaded droplet gets no backlog. Rates are

@@ -1,12 +1,14 @@
-//! Reads the logs of many droplets as one.
+//! Reads the logs of many droplets, and merges them into one stream.
 //!
 //! A [`LogReader`] reads one droplet. `remote` does that over SSH: it runs a `script`, and `stream`
-//! and `past` limit what that writes. `parse`, `time` and `severity` turn the output into lines, with the
-//! tables in `formats`, after `docker` has joined split ones. The [`Collector`] has a reader for each
-//! droplet, and `merge` puts their lines in order. A `notice` explains every line that is missing.
+//! and `past` limit what that writes. `parse`, `time` and `severity` turn the output into lines,
+//! with the tables in `formats`, after `docker` has joined split ones. The [`Collector`] has a
+//! reader for each droplet, and `merge` puts their lines in order. A `notice` explains every line
+//! that is missing.
 //!
-//! For the summary, `facts` finds what a line reports: its `request`, with one of the `clients`, and
-//! its `author`. `digest` adds that up, and `caveats` words the notes.
+//! For the summary, `facts` extracts what a line reports: `request` parses its request, `clients`
+//! tells visitors from health checks, and `author` finds the program that wrote it. `digest` adds
+//! up the lines, and `caveats` words the notes below the summary.
 //!
 //! The script exits when its input closes, so nothing stays behind if dropscale is killed. Every
 //! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and

@@ -1,11 +1,11 @@
 //! Reaches droplets through the user's own OpenSSH, with their configuration, agent and jump hosts.
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a
-//! place for shared connections. `process` runs a command on a droplet, `output` reads from it with
-//! limits, `last_state` removes its progress and colours, and `proof` shows that it has ended.
-//! `streams` keeps one running on each droplet, and `retry` decides when it may connect again. `hooks`
-//! runs the configured commands, `shell` a person's, and `route` writes an SSH configuration for
-//! other tools.
+//! place for shared connections. `process` runs a command on a droplet, `output` reads a limited
+//! amount of its output, `last_state` strips progress bars and colours from that, and `proof`
+//! confirms that the command ran to completion. `streams` keeps a long-running command alive on
+//! each droplet, and `retry` decides when to reconnect. `hooks` runs the configured commands,
+//! `shell` runs those that a user types, and `route` writes an SSH configuration for other tools.
 
 mod address;
 mod client;

@@ -1,9 +1,9 @@
 //! Reads recorded traffic from the files that monitoring tools, spreadsheets and web servers write.
 //!
 //! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of `title`,
-//! `number`, `date` and `time`. `totals` leaves out running totals, and `calendar` the columns that only
-//! describe the time. `kinds` says which columns may be added up, and `rows` converts the rows to
-//! requests per second. `access_log` and `request_table` count files that have a line for each
+//! `number`, `date` and `time`. `totals` leaves out running totals, and `calendar` the columns that
+//! only describe the time. `kinds` says which columns may be added up, and `rows` converts the rows
+//! to requests per second. `access_log` and `request_table` count files that have a line for each
 //! request. What remains ambiguous is an error that names the option to pass.
 
 mod access_log;

@@ -1,16 +1,17 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
 //! A `finding` is a fact about one droplet or the cluster. `kind` lists those facts, `check` and
-//! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
-//! releases, `firewall` for faults of firewalls, and `end` knows when one is over.
+//! `droplet` find them, and `text` and `solution` have their words. `release` and `firewall` do all
+//! of that for releases and for firewalls, and `end` decides when a problem is over.
 //!
-//! A `notice` is the wording of a group of findings, and is what every output reads. `list` collects
-//! the notices, `rank` orders them among the other news, and `lasting` has the words for messages that
-//! are read later. `failure`, `setup` and `certificate` word problems that have no finding, and `load`
-//! those of the diagnosis. `cause` finds out why visitors suffer, and `explained` gives its words to the
-//! problems that it explains. `lost_base` follows the base droplet from one observation to the next.
-//! `watched` has the problems of a group without a configuration, and `error_rise` finds the errors
-//! that stop a command.
+//! A `notice` is the wording of a group of findings, and is what every output reads. `list`
+//! collects the notices, `rank` orders them together with the release and the decision, and
+//! `lasting` has the words for messages that are read later. `failure`, `setup` and `certificate`
+//! word problems that have no finding, and `load` those of the diagnosis. `cause` finds the likely
+//! cause of errors or slow responses, and `explained` adds that cause to the problems that it
+//! explains. `lost_base` notices when another tool takes the base droplet out of the load balancer.
+//! `watched` has the problems of a group without a configuration, and `error_rise` detects the rise
+//! in server errors that stops a series or a replacement.
 
 mod blame;
 mod cause;

@@ -176,7 +176,8 @@ fn do_clones_keep_failing(observation: &Observation, spec: &ClusterSpec) -> bool
     is_suspicious && is_recent && !has_newer_clone
 }
 
-/// Finds the state that the base droplet has lost, unless newer state has replaced it.
+/// Reports release, pause and limit tags that were removed from the base droplet, unless newer ones
+/// exist.
 fn check_lost(observation: &Observation) -> Vec<ReleaseFinding> {
     let lost = &observation.lost;
     let mut found = Vec::new();

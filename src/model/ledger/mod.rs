@@ -1,12 +1,12 @@
 //! The ledger: one entry for each operation, whichever machines have worked on it.
 //!
-//! Whatever belongs to an operation carries its ID, and a droplet is known by its own ID, so nothing
-//! here is joined by a name or by a window of time. [`Ledger::new`] makes the entries from the records
-//! in the tags, which are the same on all machines. `Ledger::fold` adds what only one machine knows,
-//! such as its events or the lines of its history file.
+//! Everything that belongs to an operation carries the operation's ID, and droplets are identified
+//! by their IDs, so records are never matched by name or by approximate time. [`Ledger::new`] makes
+//! the entries from the records in the tags, which are the same on all machines. `Ledger::fold`
+//! adds what only one machine knows, such as its events or the lines of its history file.
 //!
-//! Two records have no ID of their own. A work record names a scaling record by its exact time, and
-//! the ID of a release follows from its start.
+//! Two kinds of records contain no operation ID. A scaling record is linked by its exact time,
+//! which a work record stores. The ID of a release is derived from its start.
 
 mod entry;
 mod fold;

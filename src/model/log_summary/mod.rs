@@ -2,15 +2,17 @@
 //! and which errors are frequent. The summary is only shown. No decision or verdict reads it,
 //! because strangers write much of what is in a log.
 //!
-//! A line takes this way:
+//! Each line goes through these stages:
 //!
-//! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes for
-//!    each line, with the numbers that `names` gives to those names.
-//! 2. `counted` has the requests that `choice` lets count, without their `copies`, and `paths` finds their rows.
+//! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes
+//!    for each line, in which `names` replaces each name with a number.
+//! 2. `counted` collects the requests that `choice` has selected, without the `copies` that a
+//!    second log has of them. `paths` groups similar paths into rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
-//! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date them.
-//!    `sites` tells the busiest site from the others. `traffic` finds a busy client, and `slowness` a slow droplet.
-//! 5. `rows` counts the tables, and `text` has the words.
+//! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date
+//!    them. `sites` tells the busiest site from the others. `traffic` finds a busy client, and
+//!    `slowness` a slow droplet.
+//! 5. `rows` calculates the rows of the tables, and `text` words the summary.
 
 mod choice;
 mod copies;

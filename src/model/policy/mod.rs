@@ -3,15 +3,17 @@
 //!
 //! Each folder has one job:
 //!
-//! - `evidence` finds out what the samples show, such as visitors who suffer or one busy droplet.
-//! - `rule` turns the samples and that evidence into a number of droplets. To learn why a droplet was
-//!   added, start at `rule::decide`.
+//! - `evidence` finds out what the samples show, such as errors, slow responses or one busy
+//!   droplet.
+//! - `rule` turns the samples and that evidence into a number of droplets. To learn why a droplet
+//!   was added, start at `rule::decide`.
 //! - `words` explains a decision to people. No decision reads it.
 //!
-//! If the diagnosis has corrected the number, `findings::load::reason` replaces the sentence.
+//! If the diagnosis has corrected the droplet count, the explanation comes from
+//! `findings::load::reason` instead.
 //!
-//! The files beside them have the inputs (`thresholds` and `schedule`) and the results (`decision`,
-//! `refusal` and `warning`).
+//! The files in this folder have the inputs (`thresholds` and `schedule`) and the results
+//! (`decision`, `refusal` and `warning`).
 
 mod decision;
 pub(crate) mod evidence;

@@ -3,8 +3,8 @@
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
 //! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones.
-//! `progress` says where a release stands, and `advice` which commands to suggest. `snapshots` finds
-//! those that are no longer needed.
+//! `progress` says where a release stands, and `advice` which commands to suggest. `snapshots`
+//! finds those that are no longer needed.
 
 mod advice;
 mod progress;

@@ -1,4 +1,5 @@
-//! Judges whether a droplet can be cloned, from the facts that `assets/survey` prints on it.
+//! Judges whether a droplet can be cloned, from the output of the scripts in `assets/survey`, which
+//! run on that droplet.
 //!
 //! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network`, `once` and
 //! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the

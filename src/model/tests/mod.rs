@@ -1,5 +1,5 @@
-//! A test for each rule of `docs/autoscaling-rules.md`, and for the harmless neighbour of each.
-//! `story` writes down what the API would return.
+//! A test for each rule of `docs/autoscaling-rules.md`, and for a similar harmless case in which
+//! the rule must not apply. `story` builds the samples that the API would return.
 
 mod droplets;
 mod retired_base;

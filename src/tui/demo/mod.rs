@@ -1,4 +1,4 @@
-//! The keys that change the simulated cloud of the demo, and the tour that invites to press them.
+//! The keys that change the demo's simulated cloud, and the tour that invites the user to try them.
 
 mod tour;
 

@@ -1,6 +1,5 @@
 //! The event loop. It owns the main thread and the terminal, draws when something has changed, and
-//! otherwise waits. The control loop has its own thread, so a terminal that does not read stops
-//! nothing else.
+//! otherwise waits. The control loop has its own thread, so a frozen terminal cannot block it.
 
 #[warn(clippy::disallowed_methods)]
 pub(super) mod mouse;

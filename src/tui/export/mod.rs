@@ -1,5 +1,5 @@
-//! Pages as files: CSV (RFC 4180) or JSON. Unknown values are empty or null, never zero. Existing
-//! files are never overwritten.
+//! Exports pages to files, as CSV (RFC 4180) or JSON. Unknown values are empty or null, never zero.
+//! Existing files are never overwritten.
 
 pub(super) mod report;
 

@@ -1,4 +1,5 @@
-//! What the interface reads besides the control loop. Each feed has its own thread.
+//! The data that the interface reads apart from the control loop's state: live metrics, logs and
+//! the recording. Each feed has its own thread.
 
 pub(super) mod live_feed;
 pub(super) mod log_feed;

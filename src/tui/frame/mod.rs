@@ -1,5 +1,5 @@
-//! The footer with the keys, and short messages. Also the last step of every frame, which removes
-//! characters that the terminal must not get.
+//! Draws what surrounds a page: the `header`, and the footer with its keys and short messages. Also
+//! has the last step of every frame, which removes characters that must not reach the terminal.
 
 pub(super) mod header;
 

@@ -1,11 +1,12 @@
-//! The two rows below the header, on every tab. The first always starts with how the visitors are:
-//! failing, overloaded, slow, unknown or healthy. Then it says why, and which key helps. The second
-//! says what dropscale does, or else has a warning. Each fact stands once, and whatever else is wrong
-//! is a count that leads to Why.
+//! The two rows below the header, on every tab. The first row always starts with the state of the
+//! site: failing, overloaded, slow, unknown or healthy. It then gives the reason, and the key that
+//! helps. The second row says what dropscale is doing, or else shows a warning. Each fact appears
+//! once, and any further problems are shown as a count that points to the Why tab.
 //!
-//! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists what
-//! is wrong, `taken_out` recalls a clone that is still out, `keys` names the key for a remedy, and
-//! `row` fits the parts into the width. Above a page that shows an earlier moment, `past` writes both.
+//! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists
+//! what is wrong, `taken_out` reminds the user of a clone that is still detached, `keys` names the
+//! key for a remedy, and `row` fits the parts into the width. If the page shows an earlier moment,
+//! `past` writes both rows.
 
 mod action;
 mod harm;

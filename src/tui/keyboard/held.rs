@@ -105,7 +105,8 @@ impl Held {
         if self.lead == Lead::Question || self.has_ended_word || !press.edits_word() {
             return false;
         }
-        // No word goes on like `dyj`, `uyu` or `dyq`, but "ayatollah" goes on like `aya`.
+        // No word starts with `dyj`, `uyu` or `dyq`, so their last key is a new command. But `aya`
+        // can start a word, such as "ayatollah".
         let is_next_command = self.lead == Lead::Command
             && self.cause.is_in_dialog()
             && self.is_needed_by(press)

@@ -1,10 +1,10 @@
-//! Passes input to the app, keeps text from changing anything, and says when the next frame may be
-//! drawn.
+//! Passes input to the app, keeps accidentally typed or pasted text from triggering changes, and
+//! says when the next frame may be drawn.
 //!
-//! Keys act at once, but they only change something if they are a `word` of their own. A change is
-//! therefore `held` for a moment, and dropped if its keys turn out to be text. `typing` recognises
-//! whole lines at any pace, and `burst` those that are pasted. `pace` limits the frames while a key
-//! repeats, and `flood` the keys of a long paste.
+//! Keys act at once, but they only change a cluster if they are not part of a longer `word`. A
+//! change is therefore `held` for a moment, and dropped if its keys turn out to be text. `typing`
+//! recognises typed lines at any speed, and `burst` recognises pasted ones. `pace` limits the frame
+//! rate while a key repeats, and `flood` drops the rest of a long paste.
 
 mod burst;
 mod flood;
@@ -276,7 +276,8 @@ impl Keyboard {
         tasks
     }
 
-    /// Returns the tasks that need not wait.
+    /// Handles a key that could be part of typed text. Returns the tasks that can run now,
+    /// including a held change that this key shows to be deliberate.
     fn handle_text_key(&mut self, app: &mut App, press: Press) -> Vec<Task> {
         let Some(held) = &mut self.held else { return self.handle_character(app, press) };
         if held.is_echoed_by(press) {

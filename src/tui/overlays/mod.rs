@@ -1,4 +1,4 @@
-//! What is shown in front of a page, one file each.
+//! The dialogs, lists and other overlays that are shown in front of a page, one module each.
 
 mod auto;
 mod choices;

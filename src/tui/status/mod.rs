@@ -1,4 +1,4 @@
-//! What is known of a cluster or a droplet, in a few words.
+//! The short status texts and figures of a cluster or a droplet, which the pages share.
 
 pub(super) mod assessed;
 pub(super) mod autoscaling;

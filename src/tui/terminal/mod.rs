@@ -1,7 +1,7 @@
 //! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the
 //! device, `screen` writes frames, `signals` receives input and signals, `input` parses keys,
-//! `question` and `answer` find out the background, `program` lends the terminal to an editor or
-//! `ssh`, and [`TerminalSession`] combines them.
+//! `question` and `answer` find out the background colour, `program` lends the terminal to an
+//! editor or `ssh`, and [`TerminalSession`] combines them.
 
 mod answer;
 mod clipboard;

@@ -1,4 +1,5 @@
-//! Colours by meaning. `colors` has the built-in ones, and `appearance` fits them to the terminal.
+//! The theme, which assigns a colour to each meaning, such as a warning. `colors` has the built-in
+//! ones, and `appearance` fits them to the terminal.
 
 pub(super) mod appearance;
 pub(super) mod colors;

@@ -356,7 +356,8 @@ struct Step {
     shape: Shape,
 }
 
-/// How a step lies between its neighbours. A missing neighbour does not count.
+/// Whether a step's count is above its neighbours, below them, or between them. At the edge of the
+/// data, only the existing neighbour is compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Peak,

@@ -1,4 +1,5 @@
-//! The command line: the list of commands. The arguments of each one are beside its code.
+//! The command line parser and its list of commands. Each command declares its arguments beside its
+//! code.
 
 pub(super) mod habits;
 pub mod help;

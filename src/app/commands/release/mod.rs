@@ -1,4 +1,4 @@
-//! The commands that bring a new version to the droplets.
+//! The commands that deploy a new version to the droplets.
 
 pub(super) mod deploy;
 pub(super) mod hosts;

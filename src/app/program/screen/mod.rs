@@ -1,8 +1,9 @@
-//! Shows long work below the output of a command, and changes it in place. `board` has the steps,
-//! `layout` turns them into lines, `terminal` draws those, and `suspension` handles Ctrl-Z.
+//! Shows the progress of long-running work below a command's output, and updates it in place.
+//! `board` has the steps, `layout` turns them into lines, `terminal` draws those, and `suspension`
+//! handles Ctrl-Z.
 //!
-//! A thread does the drawing. Once a command has started to change something, it also writes the
-//! command's output, so that a frozen terminal never blocks an operation.
+//! A separate thread does the drawing. Once a command has started to change something, that thread
+//! also writes the command's output, so that a frozen terminal never blocks an operation.
 
 mod board;
 mod layout;

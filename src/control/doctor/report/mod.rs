@@ -3,7 +3,8 @@
 //!
 //! A report can only hold numbers and `&'static str`, so no text of a response can get into it: not
 //! even a field name, unless it is listed here. `survey` sends the requests. `fields`, `lists`,
-//! `metrics` and `insights` check the responses, and `lateness` measures a rehearsal.
+//! `metrics` and `insights` check the responses, and `lateness` measures how long reads take to
+//! show a write during a rehearsal.
 
 mod fields;
 mod insights;

@@ -1,5 +1,5 @@
-//! Lists a whole account. Only the droplets are required: without the rest, they are grouped less
-//! well.
+//! Lists a whole account. Only the list of droplets is required. If other resources cannot be read,
+//! the droplets are just grouped less accurately.
 //!
 //! `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
 

@@ -1,8 +1,9 @@
 //! Reads the load balancer's health checks. The API does not document the label that names the
-//! droplet. It has been `server="node-<id>"`, but any label counts whose values are ids, names or
-//! addresses of droplets.
+//! droplet. So far it has been `server="node-<id>"`, but any label is accepted if its values are
+//! the IDs, names or addresses of droplets.
 //!
-//! `grade` says what a value means, and `own_check` stands in where there is no load balancer.
+//! `grade` interprets the metric's values, and `own_check` runs `clone.check` instead if the
+//! cluster has no load balancer.
 
 pub(super) mod grade;
 pub(super) mod own_check;

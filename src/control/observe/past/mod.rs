@@ -1,5 +1,5 @@
 //! Reads the traffic of past days for a backtest. The load balancer's series describe the whole
-//! cluster, so that the number of requests does not depend on its size.
+//! cluster, so the number of API requests does not depend on the cluster's size.
 
 pub(super) mod imbalance;
 pub(super) mod responses;

@@ -1,4 +1,5 @@
-//! Reads what only releases need: how a new version does, and the state of the snapshots.
+//! Reads what only releases need: how the droplets of a new version perform, and the state of the
+//! snapshots.
 
 pub(super) mod canary;
 mod load;

@@ -1,5 +1,6 @@
 //! Reads what a cluster consists of. `resolve` finds what the configuration names, `read` gets the
-//! droplets, tags and load balancer, and `assemble` combines them. The others each add one fact.
+//! droplets, tags and load balancer, and `assemble` combines them. Each of the other files adds one
+//! kind of data, such as firewalls or certificates.
 
 pub(super) mod account_tags;
 mod assemble;

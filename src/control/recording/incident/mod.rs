@@ -1,10 +1,11 @@
-//! Incidents: problems that are close in time. Each has a title, the likely cause that the headline
-//! named while it lasted, and its steps. No cause is inferred from the order of the steps.
+//! Groups the recorded problems that are close in time into incidents. Each incident has a title,
+//! the likely cause that the headline showed at the time, and a timeline of steps. No cause is
+//! inferred from the order of the steps.
 //!
-//! `episode` and `harm` find the single problems, and this file groups them. `explanation` chooses
-//! among the recorded causes, and `coverage` knows what was not measured. `phrase`, `title`, `remarks`
-//! and `steps` have the words, `retold` finds the events that say the same, and `calm` describes a
-//! recording without incidents.
+//! `episode` and `harm` find the individual problems, and this file groups them. `explanation`
+//! chooses among the recorded causes, and `coverage` knows what was not measured. `phrase`,
+//! `title`, `remarks` and `steps` produce the text, `retold` finds events that only repeat a step,
+//! and `calm` describes a recording without incidents.
 
 mod calm;
 mod coverage;
@@ -317,7 +318,8 @@ fn group_problems<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Gro
     groups
 }
 
-/// Returns the start of the first release within a period. A rollback is a response, and no release.
+/// Returns the start of the first release within a period. Rollbacks are skipped, because they are
+/// a reaction to an incident rather than its possible cause.
 fn first_release_within([from, to]: [i64; 2], facts: &RecordedFacts) -> Option<i64> {
     let later = facts.recording.releases.range(from..).map(|(_, release)| release);
     let mut within = later.take_while(|release| release.at <= to);

@@ -1,10 +1,11 @@
-//! A cloud whose reads show its own writes. DigitalOcean can answer from a state that is a minute
-//! old, even right after a newer one.
+//! Wraps a cloud so that its reads always show its own writes. DigitalOcean can answer from a state
+//! that is a minute old, even right after it has returned a newer one.
 //!
-//! [`ConsistentCloud`] records what each write has made true (`fact`). It repeats a read while the
-//! response contradicts that (`writes`), until the write is older than [`Timing::longest_lag`].
-//! Then someone has undone it. So a response is at least as new as the last write that it concerns,
-//! and an API that is on time causes no wait. `calls` has the facts of each write.
+//! [`ConsistentCloud`] records the effect of each write as a `fact`, and `calls` says which facts
+//! each call produces. While a response contradicts a recent fact (see `writes`), the read is
+//! repeated. Once the write is older than [`Timing::longest_lag`], the response is accepted,
+//! because someone else must have undone the write. So a response is at least as new as the last
+//! write that it concerns, and there is no delay while the API is up to date.
 
 mod calls;
 mod fact;

@@ -1,10 +1,12 @@
-//! Turns a line of an access log into a request. `logs`, its summary and `backtest` all ask
-//! [`read_request`] what a line is, and the last two then let `choose_requests` compare the lines.
+//! Turns a line of an access log into a request. `logs`, its summary and `backtest` all parse lines
+//! with [`read_request`]. The last two then use `choose_requests` to decide which of those lines
+//! count.
 //!
-//! Web servers write millions of lines, so `server` and `record` read their text and their JSON
-//! without patterns. In JSON, `target` finds the method and the path by their values, and `unnamed` a
-//! status that `record` has no name for. All other lines are tried with the tables in `formats`. `direction`
-//! recognises calls to other services.
+//! Web servers write millions of lines, so `server` parses their text formats and `record` their
+//! JSON without regular expressions. In JSON, `target` recognises the method and the path by their
+//! values, and `unnamed` does the same for a status in a field that `record` does not know. All
+//! other lines are tried with the tables in `formats`. `direction` recognises calls to other
+//! services.
 
 mod direction;
 mod record;

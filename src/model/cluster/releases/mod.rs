@@ -1,5 +1,5 @@
 //! Which version the clones run, and what is recorded about a release. The steps of a release are
-//! in the module `release`.
+//! in `model::release`.
 
 mod built_elsewhere;
 pub(super) mod caveats;

@@ -1,7 +1,8 @@
 //! The tags that dropscale writes. They say which droplets are ours, and record unfinished work
 //! before it starts, so that any machine can finish it after a crash. Tags may contain letters,
-//! digits, `_`, `-` and `:`, at most 255 characters. A prefix may contain `-`, but no `:`, and only
-//! digits follow the last `-` of a marker. So a tag belongs to one prefix only.
+//! digits, `_`, `-` and `:`, at most 255 characters. A clone prefix may contain `-` but no `:`, and
+//! only digits follow the last `-` of a cooldown tag. So a tag can never be mistaken for that of a
+//! cluster with another prefix.
 //!
 //! `table` lists them all, and `tag` parses them.
 //!

@@ -1,12 +1,14 @@
-//! The one likely cause of what visitors suffer, with its evidence and the next step. Totals cannot
-//! tell all causes apart, and a wrong answer costs a person more time than none. So each cause needs
-//! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result, but it
-//! chooses which further metrics are read. Those are in `Assessment::METRICS_OF_SUSPECTS`.
+//! Finds the most likely cause of errors or slow responses, with its evidence and the next step to
+//! take. The load balancer's totals cannot distinguish all causes, and a wrong answer wastes more
+//! time than none. So a cause is only named if there is specific evidence for it, and is
+//! [`CauseKind::Unknown`] otherwise. No scaling decision reads the result, but the result
+//! determines whether the metrics in `Assessment::METRICS_OF_SUSPECTS` are fetched.
 //!
-//! `signs` compares the cluster with the time before the trouble. `resources` looks for full memory, full
-//! disks and busy hosts, `suspects` for droplets that fail their requests, and `shared` for what affects
-//! all of them. `release` comes before all of these. `history` keeps a cause steady, and `kind` says how the
-//! outputs treat each cause.
+//! `signs` compares the cluster with the time before the problem. `release` is checked first, and
+//! looks for errors during or soon after a release. `resources` looks for full memory, full disks
+//! and busy hosts, `suspects` for droplets that fail their requests, and `shared` for causes that
+//! affect all droplets. `history` keeps the cause from flapping, and `kind` says how the outputs
+//! treat each cause.
 
 mod history;
 mod kind;

@@ -1,8 +1,10 @@
-//! The words of a diagnosis. `status`, the interface, the log and notifications all take them from
-//! here. Causes are guesses, so they say "may" and come with their numbers.
+//! The messages that describe a load diagnosis. `status`, the interface, the log and notifications
+//! all take them from here. A cause is a guess, so its message says "may" and includes the figures
+//! behind it.
 //!
 //! `visitors` describes what the responses show, `droplets` the differences between droplets, and
-//! `trials` the clones that are tried for a metric or the health check. `reason` explains a decision.
+//! `trials` the clones that are tried for a metric or the health check. `reason` explains a
+//! decision.
 
 mod droplets;
 mod reason;

@@ -1,8 +1,9 @@
 //! Decides which lines count as requests, for the summary and for `backtest`.
 //!
-//! One line rarely tells, so the rules compare the `group`s of similar lines in a log. They remove `calls` to
-//! other services and the `repeats` of a request, and forget `statuses` that cannot be believed. If a log is
-//! ambiguous, its lines count, because a hidden failure is worse than a request too many.
+//! A single line is rarely enough to decide, so the rules compare `group`s of similar lines in a
+//! log. They remove `calls` to other services and `repeats` of the same request, and ignore
+//! implausible `statuses`. If a log is ambiguous, its lines count, because hiding a failure is
+//! worse than counting a request twice.
 
 mod calls;
 mod group;

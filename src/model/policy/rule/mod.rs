@@ -1,17 +1,18 @@
-//! How a number of droplets comes about. `decide` takes these steps:
+//! Calculates the desired number of droplets. `decide` takes these steps:
 //!
 //! 1. `target` works out how many droplets each metric needs. `stepwise` does that for the metrics
 //!    that more droplets may not improve, and `evaluate` for thresholds.
-//! 2. The `forecast` replaces that need if past traffic tells more. It converts requests into load
-//!    with their `request_cost`.
-//! 3. The diagnosis corrects the number, for example because visitors suffer while the processors are
+//! 2. The `forecast` replaces that count if past traffic is a better guide. It converts requests
+//!    into load with their `request_cost`.
+//! 3. The diagnosis corrects the number, for example because requests fail while the processors are
 //!    idle. Its priorities are in `evidence::diagnosis::adjust`.
-//! 4. A `surge` of the live samples can raise the number. But a clone that serves by `exception` and
-//!    does harm leaves first.
-//! 5. The `limits` cap it, and any refusal holds it back. Late or unknown sources delay a removal in
-//!    `common_step` and `unknown_source`.
+//! 4. A `surge` in the live samples can raise the number. But first, `exception` removes a harmful
+//!    clone that has either never passed `clone.check` or runs beyond `max`.
+//! 5. The `limits` cap the number, and any refusal holds the change back. `common_step` and
+//!    `unknown_source` delay a removal while a metric source is late or unknown.
 //!
-//! `motive` then says what the scaling record stores, and `need` has the figures of each metric.
+//! `motive` then chooses the scaling reason that the record stores, and `need` has the figures of
+//! each metric.
 
 mod common_step;
 pub(super) mod decide;

@@ -1,8 +1,9 @@
 //! The commands that messages about releases suggest.
 //!
 //! An alert, a log or the output of a command may be read an hour later, so its commands must be
-//! harmless whatever has happened since. `rollback --from` is. `deploy NAME` and a plain `rollback`
-//! are not, so only views of the present name them, and everything else points to `status`.
+//! harmless whatever has happened since. `rollback --from` is always harmless, but `deploy NAME`
+//! and a plain `rollback` are not. So only outputs that show the current state suggest those two,
+//! and all others point to `status`.
 
 mod unreleased;
 

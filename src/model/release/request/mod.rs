@@ -1,9 +1,10 @@
-//! What a person asks for: a version, or a rollback. It is checked before a snapshot or a tag
-//! exists, and again under the lock.
+//! Checks a user's request to release a version or to roll back. The request is checked before any
+//! snapshot or tag is created, and again under the lock.
 //!
-//! `named_rollback` decides what `rollback --from` does, and a `renewal` keeps the version in use.
-//! `retirement` decides about a base droplet that would go on serving another version, and
-//! `extra` finds out whether a rollback would be faster with one more droplet.
+//! `named_rollback` decides what `rollback --from` does, and `renewal` replaces the clones with new
+//! ones of the same version. `retirement` decides what happens to a base droplet that would keep
+//! serving another version, and `extra` finds out whether a rollback would be faster with one more
+//! droplet.
 
 mod check;
 mod extra;

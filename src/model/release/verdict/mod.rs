@@ -1,9 +1,11 @@
 //! Judges the droplets of a new version.
 //!
-//! `evidence` compares their responses with a `baseline`. It leaves out what an `overload` or an
-//! `overrun` explains, holds a `suspicion`, rejects a `broken` canary early, and adds up the errors
-//! of a `quiet` site. `missing_pages` tells a version from a scanner, and `blame` says who may be at
-//! fault.
+//! `evidence` compares the responses with a `baseline` from before the release. `overload` and
+//! `overrun` exclude the samples that are explained by full processors or by busy application
+//! workers. `suspicion` tracks responses that may be worse until enough good ones follow, `broken`
+//! rejects a canary early if it fails every request, and `quiet` adds up the errors of a site with
+//! little traffic. `missing_pages` distinguishes a version with missing pages from a scanner's
+//! client errors, and `blame` says who may be at fault for server errors.
 
 pub(super) mod baseline;
 pub(super) mod blame;

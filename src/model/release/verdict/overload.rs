@@ -110,8 +110,12 @@ impl<'a> CanaryLoad<'a> {
         sorted
     }
 
-    /// Returns true if the version fills its own droplets or fails its whole share of the requests,
-    /// while the old droplets are known to cope, or if the successes have left with the old droplets.
+    /// Returns true if a bad sample points to the new version rather than to the load. Any of these
+    /// signs is enough:
+    ///
+    /// - Successful responses have fallen by about the share of the droplets that were replaced.
+    /// - The new droplets' processors are full, while those of the old droplets have room.
+    /// - About as many requests fail as the new droplets receive, while the old droplets cope.
     pub fn points_to_version(&self, sample: &Responses) -> bool {
         if self.baseline.has_lost_share(sample, self.unchecked_share) {
             return true;

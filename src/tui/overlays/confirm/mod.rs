@@ -1,6 +1,6 @@
 //! The dialog that confirms a change. Its title is a question, and `y` does what it asks, or says
-//! why it cannot. Options are boxes, and so is what a person has to accept first. "Cancel" is
-//! preselected.
+//! why it cannot. Options are checkboxes, and so is anything that the user has to accept first.
+//! "Cancel" is preselected.
 
 mod question;
 mod quit;

@@ -1,5 +1,6 @@
-//! What all dialogs share: a question as the title, a text that scrolls, and below it the boxes and
-//! the buttons, which stay in sight. `guard` decides whether an answer counts.
+//! What all dialogs share: a question as the title, a text that scrolls, and below it the
+//! checkboxes and buttons, which stay visible. `guard` ignores an answer that comes before the user
+//! can have read the dialog.
 
 mod checkbox;
 mod guard;

@@ -1,4 +1,5 @@
-//! The keys that matter here, and below them all keys and what the symbols mean.
+//! The help overlay. It shows the most important keys for the current page, and below them all keys
+//! and the meaning of the symbols.
 
 mod summary;
 

@@ -1,5 +1,6 @@
-//! The dialog for the number of droplets. Like every confirmation, it only confirms what it has
-//! drawn. A change of the plan needs time to be read, unless the user has made it.
+//! The dialog for the number of droplets. Like every confirmation, it only confirms the plan that
+//! it has drawn. If the plan changes without the user's input, the dialog briefly ignores answers
+//! so that the new plan can be read.
 
 mod choice;
 mod keep;

@@ -1,5 +1,6 @@
-//! Everything that happened, the newest first, below the traffic and the droplets of the same time.
-//! It opens on the last incident. The selected event and the cursor move together.
+//! The page of events. It lists everything that happened, newest first, below charts of the traffic
+//! and the droplets in the same period. It opens on the last incident, and the charts' cursor and
+//! the selected event move together.
 
 mod headline;
 mod recorded;

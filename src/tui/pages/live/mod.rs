@@ -1,5 +1,5 @@
-//! What each droplet does this second: what is odd, charts of the cluster, a panel or a row for
-//! each droplet, and the programs.
+//! The page of live metrics, updated every second: anomalies, charts of the cluster, a panel or a
+//! row for each droplet, and the running programs.
 
 mod time_bar;
 

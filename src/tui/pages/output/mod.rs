@@ -1,4 +1,4 @@
-//! The pane with the text of a command, or with the result of a series.
+//! The pane that shows the output of a command, or the result of a series.
 
 mod ink;
 mod rows;

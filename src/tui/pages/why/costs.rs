@@ -58,7 +58,7 @@ fn counts_from_records(records: &[ScalingRecord]) -> Vec<Sample> {
 /// The shortest history from which monthly costs and savings are estimated.
 const MIN_TIME_FOR_SAVINGS: Duration = Duration::from_mins(45);
 
-/// Returns what the droplets cost at the rate of this time.
+/// Returns the range of droplet counts in this period, and the monthly cost at their average.
 fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Line<'static>> {
     let theme = context.theme();
     let least = stretches.iter().map(|stretch| stretch.droplets).fold(f64::MAX, f64::min);

@@ -1,4 +1,4 @@
-//! `logs`: prints the logs of all droplets as one.
+//! `logs`: prints the logs of all droplets, merged into one stream.
 
 mod summary;
 

@@ -1,4 +1,5 @@
-//! `reboot`: reboots a droplet while it is out of service. `series` reboots several in turn.
+//! `reboot`: reboots a droplet while it is out of service. `series` shows the plan and progress
+//! when several are rebooted in turn.
 
 mod series;
 

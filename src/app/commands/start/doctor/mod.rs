@@ -1,5 +1,5 @@
-//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what
-//! `auto` does before it scales.
+//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix`, it also makes
+//! the repairs that `auto` makes before it scales, such as finishing interrupted operations.
 
 mod rehearse;
 pub mod report;

@@ -1,6 +1,6 @@
 //! `init`: sets up a cluster, starting from one droplet. It reads the account, proposes a cluster,
 //! creates what is missing after confirmation, and writes the configuration. `questions` asks for
-//! what cannot be read from the account, and `file` writes.
+//! what cannot be read from the account, and `file` writes the configuration file.
 
 mod args;
 mod configured;

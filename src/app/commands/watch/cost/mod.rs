@@ -1,4 +1,5 @@
-//! `cost`: what the cluster, a group or the account costs this month. `earlier` shows another one.
+//! `cost`: shows what the cluster, a group or the account costs this month. `earlier` shows a past
+//! month, from its invoice.
 
 mod earlier;
 mod unattributed;

@@ -1,4 +1,4 @@
-//! `history`: shows past operations, from the journals of this machine, the records in the tags,
+//! `history`: shows past operations, from this machine's history files, the records in the tags,
 //! and DigitalOcean's list of recent actions.
 
 mod cloud;

@@ -1,5 +1,6 @@
-//! Runs commands for the interface's pane. Each has a thread of its own, so that neither the keys nor
-//! the control loop wait for it. It uses the interface's client, and so its budget of requests.
+//! Runs the commands that are typed into the interface, whose output appears in a pane. Each
+//! command has its own thread, so that it blocks neither the keyboard nor the control loop.
+//! Commands use the interface's API client, and so share its rate limit.
 
 mod config_changes;
 

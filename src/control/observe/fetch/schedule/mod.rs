@@ -1,7 +1,7 @@
-//! Decides which metrics to fetch at a refresh. The API has a new sample once per step, so nothing
-//! is fetched more often. Metrics may use only a part of the hourly requests, so large clusters are
-//! sampled, and metrics that are only displayed are fetched less often than those that decisions
-//! depend on.
+//! Decides which metrics to fetch at a refresh. The API publishes one new sample per metric step,
+//! so nothing is fetched more often. Metrics may use only a part of the hourly requests, so large
+//! clusters are sampled, and metrics that are only displayed are fetched less often than those that
+//! decisions depend on.
 //!
 //! A long history comes in coarser samples. It is fetched separately, because decisions need the
 //! fine ones.

@@ -1,5 +1,5 @@
-//! The JSON of the API. Reading is lenient where nothing depends on a field, and strict elsewhere:
-//! a wrong type there is an error, never a zero.
+//! The JSON of the API. Parsing is lenient for fields that nothing depends on. In any other field,
+//! a wrong type is an error, and never becomes a zero.
 
 mod droplet;
 mod lenient;

@@ -1,9 +1,12 @@
-//! The one judgement of a cluster that every output reads, so that none contradicts another. It
-//! follows from the diagnosis, costs no API request, and changes no decision.
+//! The assessment of a cluster's health and capacity. Every output reads this one value, so that
+//! they cannot contradict each other. It is derived from the diagnosis, costs no API request, and
+//! changes no decision.
 //!
-//! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
-//! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
-//! `removal` applies that to a plan. `ruler` finds the next change, with `what_if` and `hold`.
+//! `harm` and `errors` say whether visitors get errors or slow responses, and `droplets` finds the
+//! droplets that differ from the others. `capacity` estimates how much traffic the cluster can
+//! take, from `traffic`, `processors` and `cpu_line`, and `removal` applies that estimate to a plan
+//! that takes droplets out. `ruler` finds the loads at which autoscaling would next add or remove a
+//! droplet, with the help of `what_if` and `hold`.
 
 mod capacity;
 mod cpu_line;

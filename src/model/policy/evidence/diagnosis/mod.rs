@@ -1,32 +1,36 @@
 //! Checks whether the number of droplets that the targets ask for would help the visitors.
 //!
 //! A CPU target assumes that busy processors mean traffic, and that idle ones mean spare droplets.
-//! Both can be wrong. A backup fills a processor without any visitor, and an application with too few
-//! workers fails requests while its processors are half idle. So the diagnosis also reads errors and
-//! response times, compares the droplets with each other, and corrects the count.
+//! Both can be wrong. A backup fills a processor without any visitor, and an application with too
+//! few workers fails requests while its processors are half idle. So the diagnosis also reads
+//! errors and response times, compares the droplets with each other, and corrects the count.
 //!
 //! For example, three droplets have served 45 requests a second each all morning. At noon each gets
 //! 62, a fifth of the requests time out, and the CPU stays at 50%, so the target asks for nothing.
 //!
 //! 1. The errors are far above the usual ones. While they last, no droplet is removed.
 //! 2. No droplet has served 62 before, so the cluster grows to five.
-//! 3. The errors end. Each droplet had served 50 requests a second while they lasted, which is stored
-//!    as the limit. It keeps the five droplets, although the CPU alone would return to three.
+//! 3. The errors end. Each droplet had served 50 requests a second while they lasted, which is
+//!    stored as the limit. That limit keeps the five droplets, although the CPU target alone would
+//!    return to three.
 //!
-//! If the errors begin at the usual 45, a database is as likely a cause as the workers. One clone is
-//! then tried, and more follow only if more requests succeed.
+//! If the errors begin at the usual 45, a database is as likely a cause as the workers. One clone
+//! is then tried, and more follow only if more requests succeed.
 //!
 //! The code uses four terms. The *load* is the requests a second for each droplet, which the manual
-//! calls the rate. *Trouble* means unusual errors or slow responses. A *trial* is an addition that may
-//! not help, and is judged afterwards. The *limit* is the load at which the application is full.
+//! calls the rate. *Trouble* means unusual errors or slow responses. A *trial* is an addition that
+//! may not help, and is judged afterwards. The *limit* is the load at which the application is
+//! full.
 //!
-//! `visitors` has the rules of the example. `spread` compares the droplets, and `only_droplet` stands
-//! in for that if there is just one. `steady` tells noise from change, and `outage` notices vanished
-//! traffic. `health_trial` and `metric_trial` try a clone for failing checks and for memory. `adjust`
-//! has the priorities of all these, and `concern` says which of them a person should know.
+//! `visitors` has the rules of the example. `spread` compares the droplets, and `only_droplet`
+//! handles a cluster that has just one. `steady` tells noise from change, and `outage` notices
+//! vanished traffic. `health_trial` and `metric_trial` try a clone for failing checks and for
+//! memory. `adjust` has the priorities of all these, and `concern` says which of them a person
+//! should know.
 //!
-//! Everything follows from what the API returns now, so a timer decides like the service. Both a
-//! missing and a needless droplet can fail requests, so every conclusion ends with its evidence.
+//! The diagnosis depends only on what the API returns now, so a single run from a timer makes the
+//! same decision as the service. Too few droplets can make requests fail, but so can too many, so
+//! each conclusion applies only for as long as its evidence does.
 
 mod adjust;
 mod concern;

@@ -1,17 +1,28 @@
-//! What the visitors have experienced. The CPU sizes the cluster while they are fine. When they are
-//! not, the question is whether these droplets have served such a load before.
+//! The rules that correct the droplet count when visitors get errors or slow responses, which the
+//! code calls *trouble*. Without trouble, the CPU usage sizes the cluster. With it, the main
+//! question is whether the droplets have served such a load before.
 //!
-//! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
-//! visitors suffered for more than a `burst`. `effect` judges what added droplets did. The rules build
-//! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
-//! harmful one back, `learning` finds out where the application is full, `limit` stays below that,
-//! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
-//! ceiling and the hold while most requests fail, `unanswered` leaves only the hold if a crawler may
-//! be the cause, `person` sets aside what came before a person's change, and `stall` only chooses words.
-//! `retired_base` notices that the droplet beyond `max` does harm.
+//! Four files prepare the evidence. `step` combines each sample of the responses with the number of
+//! droplets, `trouble` finds the periods of trouble, `burst` excludes brief ones, and `effect`
+//! judges whether added droplets have helped. The rules build on those:
 //!
-//! These rules only hold back autoscaling's own removals, and never those of a release, a replacement,
-//! a person or a lowered maximum.
+//! - `overload` scales up until the load per droplet is back at a level that was fine.
+//! - `trial` adds a clone as an experiment if the load does not explain the trouble.
+//! - `bottleneck` takes an addition back if it has made things worse.
+//! - `learning` finds the load at which the application is full, `limit` keeps the load below that,
+//!   and `probe` tests whether the limit still applies.
+//! - `removal` keeps each scale-down near a load that is known to be fine.
+//! - `collapse` allows more additions, and holds back removals for longer, while most requests
+//!   fail.
+//! - `unanswered` holds back removals but adds nothing if a crawler may be the cause.
+//! - `person` ignores errors from before a manual detach or removal.
+//! - `retired_base` notices harm from running one droplet more than `max` beside a retired base
+//!   droplet.
+//! - `stall` notices droplets that wait for something, such as a database. It only affects
+//!   messages.
+//!
+//! These rules only hold back autoscaling's own removals, and never those of a release, a
+//! replacement, a person or a lowered maximum.
 
 mod bottleneck;
 mod burst;
