@@ -17,11 +17,13 @@ use crate::simulated_api::Api;
 const TASKS: &str = r#"
 import os
 from celery import Celery
+from kombu import Exchange, Queue
 from redis import Redis
 
 socket = os.path.abspath('redis.sock')
 app = Celery('tasks', broker='redis+socket://' + socket)
 app.conf.update(worker_prefetch_multiplier=1, task_acks_late=True, timezone='America/St_Johns')
+exec(open('settings.py').read())
 
 @app.task
 def job():
@@ -69,9 +71,15 @@ struct Queue {
 
 impl Queue {
     fn new() -> Self {
+        Self::with_settings("")
+    }
+
+    /// Takes lines of Python that configure `app`.
+    fn with_settings(celery_settings: &str) -> Self {
         let home = tempfile::tempdir().unwrap();
         let socket = home.path().join("redis.sock");
         fs::write(home.path().join("tasks.py"), TASKS).unwrap();
+        fs::write(home.path().join("settings.py"), celery_settings).unwrap();
 
         let printed = recipe_line("command = ");
         let printed = printed.replace("/etc/dropscale", project().join("assets").to_str().unwrap());
@@ -159,6 +167,73 @@ fn the_recipe_asks_for_no_droplet_for_due_tasks_that_a_worker_keeps_to_itself() 
     // With a short delay instead, the tasks could be due before the worker has fetched them.
     queue.send(1, "make_held_tasks_due()");
     assert_eq!(queue.backlog(), Some(4.0));
+
+    // A killed worker, or one of another queue, has such an entry.
+    let add_entry =
+        |name| redis(&queue.socket, &format!("sadd _kombu.binding.celery.pidbox {name}"));
+    add_entry("second");
+    assert_eq!(queue.backlog(), Some(4.0));
+    add_entry("third");
+    assert_eq!(queue.backlog(), None, "three workers may be running twelve tasks");
+
+    queue.send(24, "job.delay()");
+    queue.wait_for("hlen unacked", "84");
+    assert_eq!(queue.backlog(), Some(24.0), "four tasks run, and twenty wait");
+}
+
+#[test]
+#[ignore = "needs celery and redis-server"]
+fn the_recipe_counts_ten_steps_of_priority() {
+    for separator in ["", ", sep=':'"] {
+        let queue = Queue::with_settings(&format!(
+            "app.conf.broker_transport_options = dict(priority_steps=list(range(10)){separator})"
+        ));
+        queue.send(40, "job.apply_async(priority=i % 10)");
+        assert_eq!(queue.backlog(), Some(40.0), "{separator}");
+    }
+}
+
+#[test]
+#[ignore = "needs celery and redis-server"]
+fn the_recipe_counts_the_running_tasks_behind_a_topic_exchange() {
+    let queue = Queue::with_settings(
+        "topics = Exchange('topics', 'topic')\n\
+         app.conf.task_queues = [Queue('celery', topics, 'web-shop.#'), Queue('other', topics, 'feed.*')]",
+    );
+    queue.send(1, "job.apply_async(routing_key='feed.import', queue='other')");
+    assert_eq!(queue.backlog(), None, "nobody has declared the queue");
+
+    let _worker = queue.start_worker();
+    queue.wait_for("get started", "1");
+    assert_eq!(queue.backlog(), Some(0.0), "a task of another queue runs");
+
+    queue.send(3, "job.apply_async(routing_key='web-shop.mail.send')");
+    queue.wait_for("get started", "4");
+    assert_eq!(queue.backlog(), Some(3.0));
+}
+
+#[test]
+#[ignore = "needs celery and redis-server"]
+fn the_recipe_reads_the_times_of_other_clients() {
+    let queue = Queue::new();
+    let times = "['2999-01-05 10:00:00+01:00', '2999-01-05 10:00', '2999-01-05T10:00:00.5Z', \
+                 '1999-01-05 10:00:00-0330', 'soon']";
+    queue.send(5, &format!("job.apply_async(eta={times}[i])"));
+    assert_eq!(queue.backlog(), Some(2.0));
+}
+
+#[test]
+#[ignore = "needs celery and redis-server"]
+fn what_the_recipe_cannot_know_is_not_zero() {
+    let queue =
+        Queue::with_settings("app.conf.broker_transport_options = dict(global_keyprefix='shop')");
+    queue.send(3, "job.delay()");
+    assert_eq!(queue.backlog(), None, "keys with a prefix");
+
+    let queue = Queue::new();
+    queue.send(3, "job.delay()");
+    redis(&queue.socket, "config set requirepass secret");
+    assert_eq!(queue.backlog(), None, "an error from Redis");
 }
 
 #[test]
