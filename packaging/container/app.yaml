@@ -4,6 +4,7 @@ name: dropscale
 # Choose the region of your droplets, without its number.
 region: nyc
 # To reach private addresses, for example in `clone.check`, name the VPC of your droplets. `doctl vpcs list` shows its id.
+# The firewalls of the droplets must admit the address range of this VPC.
 # If App Platform refuses the datacenter of that VPC, name one that it accepts, and peer the two.
 # vpc:
 #   id: c22d8f48-4bc4-49f5-8ca0-58e7164427ac
@@ -15,6 +16,8 @@ workers:
   - name: dropscale
     image:
       registry_type: DOCR
+      # Only if your account has several registries, name the one with the image.
+      # registry: REGISTRY
       repository: dropscale
       tag: latest
     instance_count: 1

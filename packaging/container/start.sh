@@ -16,7 +16,16 @@ write_private_config() {
     umask 077
     # printf is built into the shell, so the text appears in no command line.
     mkdir -p "$folder" && printf '%s\n' "$config_text" > "$folder/config.toml"
-  ) || fail "cannot write the configuration to $folder. Make that folder writable, or mount the configuration at $mounted_config."
+  ) || fail "cannot write the configuration to $folder. Make that folder writable, or mount a folder with config.toml at ${mounted_config%/*}."
+}
+
+# dropscale's errors name the file, which the user has never seen. Forms and YAML often join the lines of a variable.
+check_config_text() {
+  problem=$(dropscale info --check --output text 2>&1) && return
+  echo "$problem" | sed "s|$folder/config.toml|DROPSCALE_CONFIG_TEXT|g" >&2
+  lines=$(grep -c . "$folder/config.toml" || true)
+  echo "Lines in DROPSCALE_CONFIG_TEXT: $lines. If you wrote more, the text has lost its line ends. In YAML, start it with 'value: |'." >&2
+  exit 2
 }
 
 # The text contains secrets, such as the URLs of receivers, and ssh would inherit the variable.
@@ -32,11 +41,12 @@ if [ -n "$config_text" ]; then
   # This is the default folder, so dropscale also finds the file from a console in the container.
   XDG_CONFIG_HOME=$HOME/.config
   write_private_config
+  check_config_text
 fi
 
 if [ $# -eq 0 ]; then
   if [ ! -f "$XDG_CONFIG_HOME/dropscale/config.toml" ]; then
-    fail "no configuration found. Set DROPSCALE_CONFIG_TEXT to its text, or mount the file at $mounted_config."
+    fail "no configuration found. Set DROPSCALE_CONFIG_TEXT to its text, or mount a folder with config.toml at ${mounted_config%/*}."
   fi
   set -- auto --watch --all --output text
 fi
