@@ -42,8 +42,8 @@ async fn a_clone_gets_the_networks_of_the_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clone_gets_the_subnet_of_the_base_droplet_unless_its_network_is_configured() {
-    for setting in ["none", "vpc", "region"] {
+async fn a_clone_gets_the_subnet_of_the_base_droplet_whenever_it_is_in_the_same_vpc() {
+    for setting in ["none", "vpc", "region", "another vpc"] {
         let mut bench = with("");
         bench.by_hand("web-base", |world, id| world.set_subnet(id, Some("apps")));
         let base = bench.look().await.members.remove(0).droplet;
@@ -51,10 +51,11 @@ async fn a_clone_gets_the_subnet_of_the_base_droplet_unless_its_network_is_confi
         match setting {
             "vpc" => configured.vpc = base.vpc,
             "region" => configured.region = Some(base.region),
+            "another vpc" => configured.vpc = Some("another".to_owned()),
             _ => {}
         }
 
-        let expected = (setting == "none").then_some("apps");
+        let expected = (setting != "another vpc").then_some("apps");
         assert_eq!(added(&bench).await.subnet.as_deref(), expected, "{setting}");
     }
 }

@@ -48,8 +48,8 @@ pub fn droplet_from(
         None if region == base.region => base.vpc.clone(),
         None => None,
     };
-    let has_own_network = spec.clone.vpc.is_some() || spec.clone.region.is_some();
-    let subnet = if has_own_network { None } else { base.subnet.clone() };
+    let is_in_base_vpc = region == base.region && vpc == base.vpc;
+    let subnet = if is_in_base_vpc { base.subnet.clone() } else { None };
 
     let mut tags = first_tags(observation, spec);
     let after_ownership =
