@@ -219,9 +219,21 @@ impl Record {
         ends.last().map_or(0, |end| end.minute)
     }
 
+    /// Returns the minutes after which samples may count for waves: the last one of the outage that
+    /// has ended, or else that of the `recovered`. Noise decides whether a faint outage was one.
+    fn starts_of_waves(&self, minute: u32) -> [u32; 2] {
+        let end = self.last_end(minute);
+        [MAYBE_HIGH, SURELY_HIGH].map(|limit| {
+            let is_outage = |at: &u32| self.count_above(limit, *at, 3) == 3;
+            self.sampled_before(end, 40).filter(is_outage).last().unwrap_or(end)
+        })
+    }
+
     fn may_errors_go_on(&self, minute: u32, least_in_waves: f64) -> bool {
-        let in_waves = self.errors_in_waves(MAYBE_HIGH, minute, self.last_end(minute));
-        self.do_errors_go_on(MAYBE_HIGH, minute) || in_waves >= Some(least_in_waves)
+        let are_waves =
+            |since| self.errors_in_waves(MAYBE_HIGH, minute, since) >= Some(least_in_waves);
+        self.do_errors_go_on(MAYBE_HIGH, minute)
+            || self.starts_of_waves(minute).into_iter().any(are_waves)
     }
 
     /// Returns the minutes of the samples in this many minutes before one.
@@ -273,9 +285,10 @@ impl Record {
 
     fn is_outage_silent(&self, minute: u32) -> bool {
         let is_relapse = self.last_word(minute).is_some_and(|last| last.minute + 50 >= minute);
-        let last_end = self.last_end(minute + self.delay());
+        let are_waves =
+            |since| self.errors_in_waves(SURELY_HIGH, minute, since) >= Some(SURELY_MANY);
         let must_be_known = self.count_above(SURELY_HIGH, minute, 3) == 3
-            || self.errors_in_waves(SURELY_HIGH, minute, last_end) >= Some(SURELY_MANY)
+            || self.starts_of_waves(minute + self.delay()).into_iter().all(are_waves)
             || (is_relapse && self.do_errors_go_on(SURELY_HIGH, minute));
         must_be_known && !(minute..=minute + self.delay()).any(|at| self.is_alarm_open(at))
     }
@@ -356,7 +369,7 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_alerts_keep_their_laws_on_random_days() {
-    let with_two_samples_at_once = [34_276];
+    let with_two_samples_at_once = [34_276, 64_232];
     try_seeds((0..24).chain(with_two_samples_at_once).collect(), try_seed, "many_seeds_of_alerts");
 }
 
@@ -413,6 +426,15 @@ fn errors_that_come_in_waves_send_an_alarm() {
         record.messages.clear();
         assert!(record.sampled_before(40, 40).any(|at| record.is_outage_silent(at)));
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn waves_that_start_before_the_end_of_an_outage_is_reported_send_an_alarm() {
+    let day = three_droplets(52).with(Trouble::between(Kind::UsualErrors(0.8), 4, 14));
+    let record = Record::of(with_waves(day, 0.8, 18, 2, 8));
+    let sent: Vec<bool> = record.messages_about(ERRORS).map(|it| it.is_alarm).collect();
+    assert_eq!(sent, [true, false, true], "{}", record.describe(&[]));
 }
 
 #[test]

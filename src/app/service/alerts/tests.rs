@@ -542,6 +542,23 @@ fn faint_waves_after_an_outage_are_no_relapse() {
     assert_eq!(sent_for_errors(8.0, &errors), [(4, "server_errors"), (10, "recovered")]);
 }
 
+#[test]
+fn waves_count_from_the_last_sample_of_an_outage() {
+    let after_outage = |waves: usize| {
+        let errors = [vec![80.0, 80.0, 80.0, 0.0], [80.0, 0.0, 0.0, 0.0].repeat(waves)].concat();
+        sent_for_errors(100.0, &errors)
+    };
+    // The first wave is in minute 8, before the end of the outage is reported.
+    assert_eq!(after_outage(3), [(4, "server_errors"), (14, "recovered")]);
+    assert_eq!(after_outage(4), [(4, "server_errors"), (14, "recovered"), (32, "server_errors")]);
+}
+
+#[test]
+fn waves_that_were_reported_do_not_count_again() {
+    let errors = [15.0, 0.0, 0.0, 0.0].repeat(5);
+    assert_eq!(sent_for_errors(20.0, &errors), [(24, "server_errors"), (30, "recovered")]);
+}
+
 /// A cluster whose base droplet has a firewall with this many tags, none of which clones have.
 fn with_firewall(droplets: usize, clone_age: Duration, tags: usize) -> ClusterState {
     let mut state = cluster(Fixture::new(droplets));

@@ -26,6 +26,8 @@ const WAVE_ERRORS: f64 = 60.0;
 /// then be this share of all responses, which the traffic of a day prevents for a night's scanner.
 const LONG_WAVE_STEPS: u32 = 180;
 const LONG_WAVE_SHARE: f64 = 0.1;
+/// The longest time from the last sample of an outage to the end of its alarm.
+const MAX_RECOVERY_DELAY: Duration = Duration::from_mins(40);
 
 /// Errors are much worse if they are this many times as high as a known level, or this many points higher.
 const WORSE_FACTOR: f64 = 3.0;
@@ -119,25 +121,59 @@ pub(crate) enum Recurrence {
 }
 
 impl RecurringErrors {
-    /// Finds waves, or else three high samples among the last six. Only samples after `recovered_at`
-    /// count for waves, because otherwise any blip after an outage would be one.
+    /// Finds waves, or else three high samples among the last six. The errors of an alarm that ended at
+    /// `recovered_at` don't count for waves, because otherwise any blip after an outage would be one.
     pub fn find(
         observation: &Observation,
         timing: &Timing,
         policy: &Policy,
         recovered_at: Option<Timestamp>,
     ) -> Option<Self> {
+        if observation.recent_responses(timing)?.is_empty() {
+            return None;
+        }
+        Self::find_in(observation.responses.as_deref()?, timing, policy, recovered_at)
+    }
+
+    /// Finds waves that went on until the newest sample, as [`ErrorLevel::find_missed`] does for
+    /// lasting errors.
+    pub fn find_missed_waves(
+        observation: &Observation,
+        timing: &Timing,
+        policy: &Policy,
+        recovered_at: Option<Timestamp>,
+        last_checked_sample: Timestamp,
+    ) -> Option<Self> {
+        let newest = observation.recent_responses(timing)?.last()?;
+        let (_, earlier) = observation.responses.as_deref()?.split_last()?;
+        let previous = earlier.last()?;
+
+        let is_new = previous.at > last_checked_sample;
+        let is_recent = elapsed(previous.at, newest.at) <= timing.metrics_step * 2;
+        if !is_new || !is_recent {
+            return None;
+        }
+        Self::find_in(earlier, timing, policy, recovered_at)
+            .filter(|errors| errors.pattern == Recurrence::Waves)
+    }
+
+    fn find_in(
+        samples: &[Responses],
+        timing: &Timing,
+        policy: &Policy,
+        recovered_at: Option<Timestamp>,
+    ) -> Option<Self> {
         let limit_percent = policy.warn_errors?;
         let is_high = |step: &Responses| step.error_share() > limit_percent / 100.0;
-        let newest = observation.recent_responses(timing)?.last().filter(|step| is_high(step))?;
+        let newest = samples.last().filter(|step| is_high(step))?;
 
         // On a quiet site, steps without any response are missing.
-        let samples = observation.responses.as_deref()?;
         let after = |start| &samples[samples.partition_point(|step| step.at <= start)..];
         let high_among = |steps: &[Responses]| steps.iter().copied().filter(is_high).collect();
 
         let start = newest.at - timing.metrics_step * WAVE_STEPS;
-        let half_hour = after(start.max(recovered_at.unwrap_or(start)));
+        let reported_until = recovered_at.map(|at| end_of_reported(samples, at, is_high));
+        let half_hour = after(start.max(reported_until.unwrap_or(start)));
         let crests: Vec<Responses> = high_among(half_hour);
         let are_waves = are_enough(&crests, WAVE_SAMPLES) && is_high(&Responses::sum(half_hour)?);
         let recent = high_among(after(newest.at - timing.metrics_step * RECURRENCE_STEPS));
@@ -159,6 +195,22 @@ impl RecurringErrors {
 
         let percent = Responses::sum(last(&high, LASTING_SAMPLES))?.error_share() * 100.0;
         Some(Self { percent, age: elapsed(high.first()?.at, newest.at), pattern })
+    }
+}
+
+/// Returns the time of the last sample of the outage whose alarm ended at `recovered_at`. Waves can
+/// start between the two. An alarm without an outage was about waves, and has reported all of them.
+fn end_of_reported(
+    samples: &[Responses],
+    recovered_at: Timestamp,
+    is_high: impl Fn(&Responses) -> bool,
+) -> Timestamp {
+    let earlier = &samples[..samples.partition_point(|step| step.at <= recovered_at)];
+    let mut runs = earlier.chunk_by(|left, right| is_high(left) == is_high(right));
+    let outage = runs.rfind(|run| is_high(&run[0]) && are_enough(run, LASTING_SAMPLES));
+    match outage.and_then(<[Responses]>::last) {
+        Some(step) if elapsed(step.at, recovered_at) <= MAX_RECOVERY_DELAY => step.at,
+        _ => recovered_at,
     }
 }
 
