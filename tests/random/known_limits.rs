@@ -15,6 +15,24 @@ struct KnownLimit {
 
 const KNOWN_LIMITS: &[KnownLimit] = &[
     KnownLimit {
+        long_test: "many_seeds_of_traffic",
+        seed: 64_100,
+        fault: "lasting overload: ",
+        reason: "trouble that the rate does not explain gets one clone first (docs/autoscaling-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_traffic",
+        seed: 64_192,
+        fault: "lasting overload: ",
+        reason: "a collapse gets four times the droplets for half an hour (docs/autoscaling-rules.md)",
+    },
+    KnownLimit {
+        long_test: "many_seeds_of_traffic",
+        seed: 65_140,
+        fault: "lasting overload: ",
+        reason: "a collapse gets four times the droplets for half an hour (docs/autoscaling-rules.md)",
+    },
+    KnownLimit {
         long_test: "many_seeds_of_rollouts",
         seed: 156,
         fault: "the removals in minutes ",
