@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::{Event, KeyCode};
 use dropscale::app::commands::parse_palette;
+use dropscale::cluster::Membership;
 use dropscale::tui::App;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::job::{Job, JobEnd, JobKind, JobOutput};
+use dropscale::worker::AppState;
 use ratatui::backend::TestBackend;
 use ratatui::{Frame, Terminal};
 
@@ -40,6 +42,10 @@ fn main() {
     let ratio = measure_press(1000).div_duration_f64(measure_press(100));
     println!("a press of d in its dialog, 1,000 droplets: {ratio:.1} × the time for 100");
 
+    let (large, small) = (measure_opening(995), measure_opening(100));
+    let ratio = large.div_duration_f64(small);
+    println!("opening `:reboot --all`, 995 droplets: {large:?}, {ratio:.1} × the time for 100");
+
     println!("a key in a pane of 10,000 lines, 1,000 droplets: {:?}", measure_pane());
     for (name, start, key) in [
         ("a mark", "", ' '),
@@ -68,7 +74,7 @@ fn measure_pane() -> Duration {
 
 /// Returns the mean time of a key and of Backspace after it, each with its frame.
 fn measure_key(start: &str, key: char) -> Duration {
-    let state = Fixture::new(1000).max(1000).build();
+    let state = rebootable_cluster(1000);
     let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
     for key in start.chars() {
         let code = if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) };
@@ -78,6 +84,19 @@ fn measure_key(start: &str, key: char) -> Duration {
     measure(|frame| {
         app.handle_input(&Event::Key(keys.next().unwrap_or(KeyCode::Backspace).into()));
         app.draw(frame);
+    })
+}
+
+/// Returns the mean time of opening the dialog that reboots all droplets, and of closing it.
+fn measure_opening(droplets: usize) -> Duration {
+    let state = rebootable_cluster(droplets);
+    let mut app = App::open(Arc::new(state), fixtures::options(), parse_palette);
+    measure(|frame| {
+        for code in ":reboot --all".chars().map(KeyCode::Char).chain([KeyCode::Enter]) {
+            app.handle_input(&Event::Key(code.into()));
+        }
+        app.draw(frame);
+        app.handle_input(&Event::Key(KeyCode::Esc.into()));
     })
 }
 
@@ -91,6 +110,17 @@ fn measure_press(droplets: usize) -> Duration {
         app.handle_input(&press);
         app.draw(frame);
     })
+}
+
+/// Returns a cluster whose base droplet can leave the load balancer, so that no reboot is refused.
+fn rebootable_cluster(droplets: usize) -> AppState {
+    let mut state = Fixture::new(droplets).max(1000).build();
+    if let Some(evaluation) = &mut state.clusters[0].evaluation
+        && let Some(balancer) = &mut Arc::make_mut(&mut evaluation.observation).load_balancer
+    {
+        balancer.membership = Membership::ById;
+    }
+    state
 }
 
 /// Returns the mean time of a frame.

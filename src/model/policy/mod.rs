@@ -36,7 +36,7 @@ pub(crate) use evidence::diagnosis::{
     cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use evidence::estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
-pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};
+pub(crate) use evidence::spare::{RemainingLoad, ServingLoad, usage_of_smallest};
 pub use refusal::{Holder, NotChanged, NotReleased, NotRemovable, Refusal};
 pub use rule::decide::decide;
 pub(crate) use rule::decide::decide_after;

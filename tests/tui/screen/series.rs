@@ -1,7 +1,7 @@
 //! Replacing a clone, the hold of a series, and the warning about a busy cluster.
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{Metric, Reading};
+use dropscale::cluster::{Membership, Metric, Reading};
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 use dropscale::worker::{Command, ConfirmedReplacement};
@@ -86,6 +86,24 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
         let mut screen = screen(Fixture::new(3), 55.0);
         screen.keys(key);
         screen.expect_absent("may get slow");
+    }
+}
+
+#[test]
+fn the_dialog_for_all_droplets_warns_of_the_load_that_each_reboot_leaves() {
+    for (percent, has_warning) in [(62.0, true), (55.0, false)] {
+        let mut screen = screen(Fixture::new(3), percent);
+        screen.update_observation(|seen| {
+            seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
+        });
+        screen.keys(":reboot --all");
+        screen.press(KeyCode::Enter);
+        screen.expect("One at a time");
+        if has_warning {
+            screen.expect("Responses may get slow");
+        } else {
+            screen.expect_absent("may get slow");
+        }
     }
 }
 

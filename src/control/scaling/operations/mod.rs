@@ -30,6 +30,7 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt;
 
+use self::reboot::ClusterFacts;
 use super::droplet::health::HealthResults;
 use super::plan::PlanContext;
 use super::result::{DropletResult, OperationError};
@@ -184,13 +185,37 @@ impl Change {
         policy: &Policy,
         options: PlanOptions<'_>,
     ) -> Result<Plan, Refusal> {
-        let mut plan = self.plan_work(&PlanContext { observation, spec, policy, options })?;
+        let plan = self.plan_work(&PlanContext { observation, spec, policy, options })?;
+        Ok(self.with_records(plan))
+    }
+
+    /// Adds the requests that record this change for other machines.
+    fn with_records(&self, mut plan: Plan) -> Plan {
         if self.kind().task().is_some_and(|task| !task.is_scaling()) {
             plan.add_work_record();
         } else if self.kind().needs_no_lock() {
             plan.add_setting_record();
         }
-        Ok(plan)
+        plan
+    }
+
+    /// Returns what [`Self::plan`] does for the [`Self::RebootInSeries`] of each of these droplets.
+    pub(crate) fn plan_reboots(
+        droplets: &[DropletId],
+        method: RebootMethod,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+        options: PlanOptions<'_>,
+    ) -> Result<Vec<Plan>, Refusal> {
+        let context = PlanContext { observation, spec, policy, options };
+        let facts = ClusterFacts::of(&context);
+        let mut plans = Vec::new();
+        for id in droplets {
+            let plan = reboot::plan_rolling(*id, method, &facts, &context)?;
+            plans.push(Self::RebootInSeries(*id, method).with_records(plan));
+        }
+        Ok(plans)
     }
 
     fn plan_work(&self, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -203,8 +228,12 @@ impl Change {
             Self::Attach(id) => attach::plan(*id, context),
             Self::AttachAll => attach::plan_all(context),
             Self::PowerOn(id) => power_on::plan(*id, context),
-            Self::Reboot(id, method) => reboot::plan(*id, *method, context),
-            Self::RebootInSeries(id, method) => reboot::plan_rolling(*id, *method, context),
+            Self::Reboot(id, method) => {
+                reboot::plan(*id, *method, &ClusterFacts::of(context), context)
+            }
+            Self::RebootInSeries(id, method) => {
+                reboot::plan_rolling(*id, *method, &ClusterFacts::of(context), context)
+            }
             Self::Deploy(deployment) => deploy::plan(deployment, context),
             Self::ReleaseStep => replace::plan(context),
             Self::Roll(task) => roll::plan(task, context),

@@ -20,7 +20,7 @@ use crate::model::cluster::{
     Advice, ClusterSpec, DropletId, Member, Observation, RETURN_TIME, ToAdvice, advise,
     round_estimate,
 };
-use crate::model::policy::{Policy, Refusal, RemainingLoad};
+use crate::model::policy::{Policy, Refusal, ServingLoad, Warning};
 
 /// The inputs for planning a series.
 #[derive(Clone, Copy)]
@@ -221,12 +221,10 @@ impl RollingSeries {
         input: PlanInput<'_>,
     ) -> Result<Plan, SeriesRefusal> {
         let PlanInput { evaluation, spec, options, .. } = input;
-        let mut plans = Vec::new();
-        for droplet in &self.waiting {
-            let change = Change::RebootInSeries(droplet.id, method);
-            let plan = change.plan(start, spec, &evaluation.policy, options);
-            plans.push(plan.map_err(SeriesRefusal::Step)?);
-        }
+        let droplets: Vec<DropletId> = self.waiting.iter().map(|droplet| droplet.id).collect();
+        let plans =
+            Change::plan_reboots(&droplets, method, start, spec, &evaluation.policy, options)
+                .map_err(SeriesRefusal::Step)?;
         let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
             let mut sentences = vec!["there is no droplet to reboot".to_owned()];
             sentences.extend(self.describe_skipped());
@@ -246,17 +244,38 @@ impl RollingSeries {
     /// Warns if taking a batch out of service would strain the other droplets. For reboots, only
     /// the load limit is checked, because their plan already warns about CPU usage.
     fn load_warning(&self, batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Advice> {
-        let Evaluation { observation, policy, assessment, .. } = evaluation;
-        let of_limit = batches.iter().find_map(|it| assessment.limit_warning(it, observation));
+        let Evaluation { observation, policy, .. } = evaluation;
+        let of_limit = find_limit_warning(batches, evaluation);
         if of_limit.is_some() || self.work.command().is_none() {
             return of_limit.map(|warning| warning.to_advice());
         }
 
-        let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
+        let load = ServingLoad::measure(observation, policy)?;
+        let loads = batches.iter().filter_map(|batch| load.without(batch));
         let highest =
             loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?;
         Some(highest.warning()?.to_advice())
     }
+}
+
+/// Returns the first warning of the learned limit, which only depends on how many serving droplets leave.
+fn find_limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Warning> {
+    let Evaluation { observation, assessment, .. } = evaluation;
+    let serving = serving_ids(observation);
+    let mut tried_counts = BTreeSet::new();
+    for batch in batches {
+        let leaving = batch.iter().filter(|id| serving.contains(id)).count();
+        if tried_counts.insert(leaving)
+            && let Some(warning) = assessment.limit_warning(batch, observation)
+        {
+            return Some(warning);
+        }
+    }
+    None
+}
+
+fn serving_ids(observation: &Observation) -> BTreeSet<DropletId> {
+    observation.serving().map(|member| member.droplet.id).collect()
 }
 
 /// Returns how long a series of reboots or commands usually takes, with the waits between its
@@ -335,8 +354,7 @@ fn describe_minimum(evaluation: &Evaluation) -> Advice {
 /// Returns how many more droplets have to serve, so that each batch can be taken out.
 fn clones_for_minimum(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> usize {
     let min = evaluation.policy.min.max(1);
-    let serving: BTreeSet<DropletId> =
-        evaluation.observation.serving().map(|member| member.droplet.id).collect();
+    let serving = serving_ids(&evaluation.observation);
     let leaving = batches.iter().map(|it| it.iter().filter(|id| serving.contains(id)).count());
     match leaving.max() {
         None | Some(0) => 0,

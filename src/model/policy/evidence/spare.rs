@@ -28,28 +28,43 @@ pub(crate) struct RemainingLoad {
     pub remaining: usize,
 }
 
-impl RemainingLoad {
-    /// Estimates the CPU usage without the `leaving` droplets. Returns `None` without a load
-    /// balancer or fresh data, or if none or all of the serving droplets leave.
-    pub fn without(
-        leaving: &[DropletId],
-        observation: &Observation,
-        policy: &Policy,
-    ) -> Option<Self> {
+/// The load of the serving droplets, measured once for estimates about many of them.
+pub(crate) struct ServingLoad<'a> {
+    observation: &'a Observation,
+    serving: Vec<&'a Member>,
+    measured: SharedLoad,
+    uneven: Option<UnevenLoad<'a>>,
+    are_visitors_fine: bool,
+}
+
+impl<'a> ServingLoad<'a> {
+    /// Returns `None` without a load balancer or fresh data.
+    pub fn measure(observation: &'a Observation, policy: &Policy) -> Option<Self> {
         // Queue workers are meant to use their processors fully.
         observation.load_balancer.as_ref()?;
-        let (going, staying): (Vec<&Member>, Vec<&Member>) =
-            observation.serving().partition(|member| leaving.contains(&member.droplet.id));
-        if going.is_empty() || staying.is_empty() {
+        Some(Self {
+            observation,
+            serving: observation.serving().collect(),
+            measured: SharedLoad::measure(Metric::Cpu, observation, policy)?,
+            uneven: UnevenLoad::find(observation, policy),
+            are_visitors_fine: !do_requests_fail(observation, policy),
+        })
+    }
+
+    /// Estimates the CPU usage without the `leaving` droplets. Returns `None` if none or all of the
+    /// serving droplets leave.
+    pub fn without(&self, leaving: &[DropletId]) -> Option<RemainingLoad> {
+        let Self { observation, serving, measured, .. } = self;
+        let mut staying = serving.clone();
+        staying.retain(|member| !leaving.contains(&member.droplet.id));
+        if staying.len() == serving.len() || staying.is_empty() {
             return None;
         }
 
-        let measured = SharedLoad::measure(Metric::Cpu, observation, policy)?;
-        let now_percent = measured.mean_with(going.len() + staying.len()).min(FULL_CPU_PERCENT);
-        let serving: Vec<&Member> = observation.serving().collect();
+        let now_percent = measured.mean_with(serving.len()).min(FULL_CPU_PERCENT);
         let growth = measured.serving / staying.len() as f64;
-        let shared_percent = measured.mean * size_factor(&serving, &staying) * growth;
-        let mut load = Self {
+        let shared_percent = measured.mean * size_factor(serving, &staying) * growth;
+        let mut load = RemainingLoad {
             now_percent,
             after_percent: shared_percent,
             shared_percent,
@@ -57,11 +72,10 @@ impl RemainingLoad {
             remaining: staying.len(),
         };
 
-        if let Some(uneven) = UnevenLoad::find(observation, policy) {
+        if let Some(uneven) = &self.uneven {
             // A runaway program leaves with its droplet, and a backup gives way to requests.
-            let are_visitors_fine = !do_requests_fail(observation, policy);
             let is_harmless = |droplet: &&DropletWithJob| {
-                droplet.is_full() && (leaving.contains(&droplet.id) || are_visitors_fine)
+                droplet.is_full() && (leaving.contains(&droplet.id) || self.are_visitors_fine)
             };
             let (harmless, lasting): (Vec<_>, Vec<_>) =
                 uneven.with_jobs.iter().partition(is_harmless);
@@ -88,6 +102,17 @@ impl RemainingLoad {
             load.shared_percent = load.shared_percent.max(FULL_CPU_PERCENT);
         }
         Some(load)
+    }
+}
+
+impl RemainingLoad {
+    /// Estimates the CPU usage without the `leaving` droplets, as [`ServingLoad`] does.
+    pub fn without(
+        leaving: &[DropletId],
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Option<Self> {
+        ServingLoad::measure(observation, policy)?.without(leaving)
     }
 
     /// Raises the estimate if a droplet with a job would be the busiest. The job does not grow.
