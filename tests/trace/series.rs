@@ -47,10 +47,16 @@ fn the_word_count_alone_does_not_choose_among_columns() {
         assert!(refusal.contains(&format!("{names} all have numbers")), "{refusal}");
     }
 
+    for title in ["error_count", "bounce_count", "user_count", "byte_count", "user_doc_count"] {
+        refusal(&hours(&format!("{title},avg_duration"), &["3600,12.5"]));
+    }
+
     for (titles, cells) in [
         ("doc_count", &["3600"][..]),
         ("status,doc_count", &["200,2700", "404,900"]),
         ("doc_count,is_weekend", &["3600,0"]),
+        ("doc_count,avg_duration", &["3600,12.5"]),
+        ("SampleCount,Average latency", &["3600,0.012"]),
         ("count,nb_visits", &["3600,900"]),
         ("count(id),nb_visits", &["3600,900"]),
         ("hit_count,nb_visits", &["3600,900"]),

@@ -8,7 +8,7 @@ use super::LogOrigin;
 use super::notices::{Caveat, Notices};
 use crate::model::cluster::{Observation, Role, elapsed, short_list};
 use crate::model::findings::Level;
-use crate::model::log_summary::{Calls, Shortfall, Summary, Suspect};
+use crate::model::log_summary::{Shortfall, Summary, Surplus, Suspect};
 use crate::util::amount::plural;
 use crate::util::text::group_digits;
 use std::time::Duration;
@@ -62,15 +62,33 @@ impl Caveat {
             }
             None => {}
         }
+        caveats.extend(summary.gaps.surplus.map(Self::of_surplus));
         caveats.extend(Self::of_empty_logs(summary, notices, observation));
         caveats.extend(Self::of_silences(summary, zone));
         caveats.extend(Self::of_late_logs(summary, notices, observation, zone));
-        caveats.extend(Self::of_calls(summary.calls));
+        caveats.extend(Self::of_left_out(summary));
         caveats
     }
 
-    fn of_calls(calls: Calls) -> Vec<Self> {
+    fn of_surplus(Surplus { logged, expected }: Surplus) -> Self {
+        let text = format!(
+            "The logs have too many requests: {} for about {} at the load balancer. Some may be \
+             logged twice, or reach the droplets in another way",
+            group_digits(logged),
+            group_digits(expected)
+        );
+        Self::new(Level::Warning, text)
+    }
+
+    /// Names the failures that the figures lack, and the requests that they may wrongly include.
+    pub(crate) fn of_left_out(summary: &Summary) -> Vec<Self> {
+        let calls = summary.calls;
         let mut caveats = Vec::new();
+        if summary.uncounted_failures > 0 {
+            let failures = plural(summary.uncounted_failures, "failure");
+            let text = format!("Not counted: {failures} that only another log or format reports");
+            caveats.push(Self::new(Level::Warning, text));
+        }
         if calls.failures_left_out > 0 {
             let failures = plural(calls.failures_left_out, "failure");
             let text = format!("Not counted: {failures} in what look like calls to other services");

@@ -1,15 +1,13 @@
 //! Finds what the summary needs in a line: its request, or its error message.
 
 use std::collections::HashMap;
-use std::hash::Hasher;
 
-use fnv::FnvHasher;
 use serde_json::Value;
 
 use super::author::{layer, split_log};
 use super::clients::{BalancerTraits, Sender};
 use super::formats::{LEVEL_NAMES, MESSAGE_FIELDS, MESSAGE_STARTS};
-use super::request::{find_target, read_request};
+use super::request::{Request, find_target, read_request};
 use super::severity::{is_inside_trace, wrapped_line};
 use super::{LogLine, Severity};
 use crate::model::cluster::{LogSource, Observation};
@@ -72,7 +70,7 @@ pub(super) fn read_facts(line: &LogLine, rules: &LineRules, agents: &mut AgentNa
 
     let is_error = line.severity == Severity::Error;
     let message = || error_facts(split_log(line).1);
-    let Some(request) = read_request(&line.text).filter(|it| it.layer != Layer::Remark) else {
+    let Some(request) = read_request(&line.text).filter(is_of_interest) else {
         return if is_error { message() } else { LineFacts::default() };
     };
 
@@ -85,13 +83,15 @@ pub(super) fn read_facts(line: &LogLine, rules: &LineRules, agents: &mut AgentNa
     let client = rules.balancer.client_address(&request);
     // The journal can give a line the priority of an error, which its status does not explain.
     let is_unexplained = !request.has_server_format && request.outcome() != Outcome::Failed;
-    let has_message = is_error && (is_unexplained || request.has_error_message(&line.text));
+    let is_remark = request.layer == Layer::Remark;
+    let has_message =
+        is_error && (is_remark || is_unexplained || request.has_error_message(&line.text));
     LineFacts {
         request: Some(RequestFacts {
             layer: layer(line, &request),
             may_be_check: sender == Sender::Unsure,
             is_forwarded: client.as_ref().is_some_and(|client| client.forwards),
-            path_hash: hash_path(request.target.as_deref().unwrap_or_default()),
+            path: request.path_hash(),
             ..request.facts()
         }),
         path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
@@ -101,11 +101,9 @@ pub(super) fn read_facts(line: &LogLine, rules: &LineRules, agents: &mut AgentNa
     }
 }
 
-fn hash_path(target: &str) -> u16 {
-    let mut hasher = FnvHasher::default();
-    hasher.write(fold::bare_path(target).as_bytes());
-    let [low, high, ..] = hasher.finish().to_le_bytes();
-    u16::from_le_bytes([low, high])
+/// Returns false for a remark, unless it names a request that has failed, for which the summary must account.
+fn is_of_interest(request: &Request) -> bool {
+    request.layer != Layer::Remark || (request.target.is_some() && request.outcome().is_bad())
 }
 
 fn error_facts(line: &str) -> LineFacts {

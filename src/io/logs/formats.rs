@@ -82,6 +82,11 @@ pub static STATUSES: Formats = Formats::new(&[
         "PUT /cart 503 200 ms",
     ),
     (r"Completed ([1-5]\d\d) [A-Z]", "INFO Completed 503 Service Unavailable"),
+    // Before version 8, ASP.NET has the type and the length of the request before the status.
+    (
+        r"Request finished HTTP/\S+ [A-Z]+ \S+ (?:\S+ (?:\S+ )?[\d-]+ )?- ([1-5]\d\d)(?: |$)",
+        "Request finished HTTP/1.1 PUT http://shop.example/cart - 200 - 503 0 - 2.5ms",
+    ),
     (r"(?:Sent|responded| -) ([1-5]\d\d) (?:\d+B )?in \d", "[info] Sent 503 in 2ms"),
     (r"\| +([1-5]\d\d) +\| +[\d.]+\S*s +\|", "[GIN] | 503 | 2ms | GET"),
     (r" (?:-?\d+/){4}\+?\d+ ([1-5]\d\d) ", "www app/a 0/0/-1/-1/2 503 200"),
@@ -90,6 +95,10 @@ pub static STATUSES: Formats = Formats::new(&[
         r#"{"res":{"statusCode":503}}"#,
     ),
 ]);
+
+/// Requests that got no answer, for which a dash stands in the place of the status and of the duration.
+pub static NO_ANSWERS: Formats =
+    Formats::new(&[(r"\b{method} /\S*(?: HTTP/[\d.]+)?(?: -){2,} ms\b", "PUT /cart - - ms - -")]);
 
 /// Lines that end with the size of a response, where others have its status. Each example has 503 bytes.
 pub static SIZES_AT_END: Formats = Formats::new(&[(
@@ -117,7 +126,17 @@ pub static TARGETS: Formats = Formats::new(&[
         r#"\bmethod[=:]"?{method}\b.*?\b(?:path|ur[il])[=:]"?(?<target>/[^\s"]*)"#,
         r#"method=PUT host=shop path="/cart""#,
     ),
+    (
+        r#" HTTP/[\d.]+ {method} https?://[^\s/]+(?<target>/[^\s"\\]*)"#,
+        "Request finished HTTP/2 PUT https://shop.example/cart",
+    ),
 ]);
+
+/// Whole URLs, which can be the target of a request or of a call. Each example has `https://a.example/cart`.
+pub static URLS: Formats = Formats::new(&[(
+    r#"(?:\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) |(?:^|\s)ur[il]=)"?(https?://[^\s"\\]+)"#,
+    r#"url="https://a.example/cart" status=503"#,
+)]);
 
 /// How long an application took to respond. Each example has 2 ms.
 pub static DURATIONS: Formats = Formats::new(&[
@@ -169,6 +188,14 @@ const CLOCK: &str = concat!(
     r"(?:(?: |\xE2\x80\xAF)(?<half>[AP])M\b)?",
 );
 
+/// What the first group of a pattern has captured.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Found<'a> {
+    pub start: usize,
+    pub text: &'a str,
+    pub row: u8,
+}
+
 /// A table of patterns, which are compiled at their first use.
 pub struct Formats {
     rows: &'static [(&'static str, &'static str)],
@@ -180,12 +207,14 @@ impl Formats {
         Self { rows, compiled: OnceLock::new() }
     }
 
+    fn patterns(&self) -> &[Regex] {
+        self.compiled
+            .get_or_init(|| self.rows.iter().map(|(pattern, _)| compile(pattern)).collect())
+    }
+
     /// Returns the first match of each pattern.
     pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Captures<'a>> {
-        let patterns = self
-            .compiled
-            .get_or_init(|| self.rows.iter().map(|(pattern, _)| compile(pattern)).collect());
-        patterns
+        self.patterns()
             .iter()
             .filter(|pattern| pattern.is_match(text.as_bytes()))
             .filter_map(|pattern| pattern.captures(text.as_bytes()))
@@ -193,8 +222,25 @@ impl Formats {
 
     /// Returns the earliest group that a pattern captures, and its position.
     pub fn first<'a>(&'a self, text: &'a str) -> Option<(usize, &'a str)> {
-        let groups = self.find(text).filter_map(|found| found.get(1));
-        groups.filter_map(|group| Some((group.start(), text.get(group.range())?))).min()
+        let found = self.earliest(text)?;
+        Some((found.start, found.text))
+    }
+
+    /// Returns the earliest group that a pattern captures, with the row of that pattern.
+    pub fn earliest<'a>(&self, text: &'a str) -> Option<Found<'a>> {
+        let mut earliest = None;
+        for (row, pattern) in (0..).zip(self.patterns()) {
+            if pattern.is_match(text.as_bytes())
+                && let Some(group) = pattern.captures(text.as_bytes()).and_then(|it| it.get(1))
+                && let Some(text) = text.get(group.range())
+            {
+                let found = Found { start: group.start(), text, row };
+                if earliest.is_none_or(|other| found < other) {
+                    earliest = Some(found);
+                }
+            }
+        }
+        earliest
     }
 
     #[cfg(test)]

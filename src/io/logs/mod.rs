@@ -52,8 +52,11 @@ use jiff::Timestamp;
 pub use notice::LogNotice;
 pub(crate) use notices::{Caveat, Notices};
 pub(crate) use remote::SummaryReader;
-pub(crate) use request::{METHODS, abridge_request, find_target, find_time_after, read_request};
+pub(crate) use request::{
+    METHODS, Request, abridge_request, find_target, find_time_after, read_request,
+};
 pub use severity::Severity;
+pub(crate) use time::{mentions_time, split_time};
 use tokio::sync::mpsc;
 
 use crate::model::cluster::{Droplet, DropletId, LogSource};

@@ -35,6 +35,11 @@ pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp
     Some((found.at, line))
 }
 
+/// Returns true if a line has a time stamp anywhere, even where it cannot be the time of the line.
+pub fn mentions_time(line: &str) -> bool {
+    TIMES.find(line).next().is_some()
+}
+
 /// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have
 /// other times.
 fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {

@@ -9,13 +9,16 @@ use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone};
 
 use super::binary::check_line;
+use super::log_counts::LogCounts;
 use super::options::{TraceError, TraceOptions};
 use super::report::{is_json, is_one_request};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
-use crate::io::logs::{SplitLines, find_target, find_time_after, read_request};
+use crate::io::logs::{
+    Request, SplitLines, find_target, find_time_after, mentions_time, read_request, split_time,
+};
 use crate::model::cluster::Sample;
-use crate::model::log_summary::{GroupLines, LineGroup, RequestFacts, choose_requests};
+use crate::model::log_summary::Layer;
 use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -31,23 +34,57 @@ pub struct AccessLog<'a> {
     first_request: Cow<'a, str>,
     /// The current time, which supplies the year for dates that lack one.
     now: Timestamp,
+    /// Whether only the line with which a request starts has a time, as in the log of Rails.
+    has_times_at_starts: bool,
 }
 
-/// The lines of one [`LineGroup`], with their minutes.
+/// The requests that have started and not ended yet. Each lends the latest time to one line without a time.
 #[derive(Default)]
-struct TimedLines {
-    lines: GroupLines,
-    requests: RequestCounts,
-    names_zone: bool,
+struct Starts {
+    open: usize,
+    latest: String,
+}
+
+impl Starts {
+    /// Notes a line that reports no request, but may start one.
+    fn add(&mut self, line: &str, now: Timestamp) {
+        if find_target(line).is_some() && split_time(line, now, Offset::UTC).is_some() {
+            self.open += 1;
+            line.clone_into(&mut self.latest);
+        }
+    }
+
+    /// Ends a request. Returns false if none has started.
+    fn end(&mut self) -> bool {
+        let has_started = self.open > 0;
+        self.open = self.open.saturating_sub(1);
+        has_started
+    }
+
+    fn time(&self, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+        split_time(&self.latest, now, zone).map(|(at, _)| at)
+    }
 }
 
 impl<'a> AccessLog<'a> {
     pub fn find(head: &'a str) -> Option<Self> {
         let now = Timestamp::now();
         let mut split_lines = SplitLines::default();
-        let mut lines = head.lines().filter_map(|line| split_lines.join("", line));
-        let first_request = lines.find(|line| find_request(line, now, Offset::UTC).is_some())?;
-        Some(Self { first_request, now })
+        let mut starts = Starts::default();
+        let mut after_start = None;
+        for line in head.lines().filter_map(|line| split_lines.join("", line)) {
+            let text = line.trim_ascii();
+            match read_request(text) {
+                Some(request) if request.time(text, now, Offset::UTC).is_some() => {
+                    return Some(Self { first_request: line, now, has_times_at_starts: false });
+                }
+                _ if after_start.is_some() => {}
+                Some(request) if is_end(&request) && starts.end() => after_start = Some(line),
+                Some(_) => {}
+                None => starts.add(text, now),
+            }
+        }
+        Some(Self { first_request: after_start?, now, has_times_at_starts: true })
     }
 
     /// Returns true for the formats of web servers and proxies, and for records with a level. The lines
@@ -83,7 +120,8 @@ impl<'a> AccessLog<'a> {
         options: &TraceOptions,
     ) -> Result<(Trace, TraceSource), TraceError> {
         let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
-        let mut groups = BTreeMap::new();
+        let mut counts = LogCounts::default();
+        let mut starts = Starts::default();
         let mut lines = LineCounts::default();
         let mut split_lines = SplitLines::default();
         let mut bytes = Vec::new();
@@ -95,64 +133,74 @@ impl<'a> AccessLog<'a> {
             };
             lines.all += 1;
             check_line(&line, lines.all as u64)?;
-            if let Some(line) = split_lines.join("", &line)
-                && let Some((request, at)) = find_request(&line, self.now, Offset::UTC)
-            {
-                let group = groups.entry(LineGroup::of(request)).or_insert_with(|| TimedLines {
-                    names_zone: self.names_zone(&line),
-                    ..TimedLines::default()
-                });
-                let zone = if group.names_zone { None } else { options.time_zone.as_ref() };
-                if let Some(minute) = minute_of(at, zone) {
-                    group.requests.add(minute);
-                    group.lines.add(request, at.as_second());
-                }
+            if let Some(line) = split_lines.join("", &line) {
+                self.count(line.trim_ascii(), &mut counts, &mut starts, options);
             }
             bytes.clear();
         }
 
-        let counts = groups.iter().map(|(group, timed)| (*group, timed.lines)).collect();
-        let chosen = choose_requests(counts);
-        groups.retain(|group, _| chosen.contains_key(group));
-
-        if groups.is_empty() {
+        let Some(requests) = counts.into_requests() else {
             return Err(TraceError::new(
                 "this log only names requests in its error messages, so it lacks those that have \
                  succeeded. Use an access log",
             ));
-        }
-
-        let mut requests = RequestCounts::default();
-        for group in groups.values() {
-            requests.include(&group.requests);
-            lines.requests += group.lines.counts.requests;
-        }
-
-        let names_zone = groups.values().all(|group| group.names_zone);
-        let is_zone_known = names_zone || options.time_zone.is_some();
+        };
+        lines.requests = requests.minutes.total();
+        let is_zone_known = requests.names_zone || options.time_zone.is_some();
         let zone = if is_zone_known { TraceZone::Known } else { TraceZone::Assumed };
-        Ok((requests.into_trace(zone)?, TraceSource::of_log(lines)))
+        Ok((requests.minutes.into_trace(zone)?, TraceSource::of_log(lines)))
     }
 
-    fn names_zone(&self, line: &str) -> bool {
-        let time_in = |zone| find_request(line, self.now, zone).map(|(_, at)| at);
-        time_in(Offset::UTC) == time_in(Offset::MAX)
+    fn count(
+        &self,
+        line: &str,
+        counts: &mut LogCounts,
+        starts: &mut Starts,
+        options: &TraceOptions,
+    ) {
+        let Some(request) = read_request(line) else {
+            if self.has_times_at_starts {
+                starts.add(line, self.now);
+            }
+            return;
+        };
+
+        let own_time = request.time(line, self.now, Offset::UTC);
+        if own_time.is_none() && !(is_end(&request) && starts.end()) {
+            return;
+        }
+        let time_in =
+            |zone| request.time(line, self.now, zone).or_else(|| starts.time(self.now, zone));
+        let Some(at) = own_time.or_else(|| starts.time(self.now, Offset::UTC)) else { return };
+        let names_zone = || time_in(Offset::MAX) == Some(at);
+        counts.add(&request, names_zone, |names_zone| {
+            second_of(at, if names_zone { None } else { options.time_zone.as_ref() })
+        });
     }
 }
 
-/// Returns the minute since 1970 of a time that was read as UTC, but may belong to another zone.
-fn minute_of(mut at: Timestamp, zone: Option<&TimeZone>) -> Option<i64> {
+fn is_end(request: &Request) -> bool {
+    request.status.is_some() && request.layer != Layer::Remark
+}
+
+/// Returns the second since 1970 of a time that was read as UTC, but may belong to another zone.
+fn second_of(mut at: Timestamp, zone: Option<&TimeZone>) -> Option<i64> {
     if let Some(zone) = zone {
         at = zone.to_timestamp(Offset::UTC.to_datetime(at)).ok()?;
     }
-    Some(at.as_second().div_euclid(60))
+    Some(at.as_second())
 }
 
-/// Returns the request in a line, and its time. `None` for any other line.
-fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(RequestFacts, Timestamp)> {
-    let line = line.trim_ascii();
-    let request = read_request(line)?;
-    Some((request.facts(), request.time(line, now, zone)?))
+/// Returns an error if the lines that report requests have no time.
+pub fn missing_times(head: &str) -> Option<TraceError> {
+    let mut ends = head.lines().filter(|line| read_request(line).is_some_and(|it| is_end(&it)));
+    if mentions_time(ends.next()?) {
+        return None;
+    }
+    Some(TraceError::new(
+        "the requests in this log have no date and time. Export it with the time of each line, for \
+         example with \"docker logs -t\" or \"journalctl -o short-iso\"",
+    ))
 }
 
 /// Returns an error if most lines name a request. A hint about columns or dates would mislead.
@@ -179,7 +227,19 @@ impl RequestCounts {
         *self.0.entry(minute).or_default() += 1;
     }
 
-    fn include(&mut self, other: &Self) {
+    pub fn total(&self) -> usize {
+        self.0.values().map(|count| *count as usize).sum()
+    }
+
+    /// Keeps the higher count of each minute.
+    pub fn raise_to(&mut self, other: &Self) {
+        for (minute, count) in &other.0 {
+            let own = self.0.entry(*minute).or_default();
+            *own = (*own).max(*count);
+        }
+    }
+
+    pub fn include(&mut self, other: &Self) {
         for (minute, count) in &other.0 {
             *self.0.entry(*minute).or_default() += count;
         }

@@ -7,7 +7,7 @@ use super::options::{TraceError, UNIT};
 use super::source::list;
 use super::table::TraceTable;
 use super::time::is_time;
-use super::title::{Meaning, Measures, counts_something, start_alike};
+use super::title::{Meaning, Measures, counts_records, counts_something, start_alike};
 
 /// How many whole numbers a column needs to be taken for a count. Fewer may be whole by chance.
 const ENOUGH_NUMBERS: usize = 10;
@@ -74,7 +74,8 @@ impl TraceTable<'_> {
         let titles: Vec<String> = chosen.iter().map(|column| self.title(*column)).collect();
         let is_sum = titles.len() > 1;
         let are_servers = is_sum && titles.iter().all(|title| start_alike(title, &titles[0]));
-        if are_servers || !titles.iter().all(|title| counts_something(title)) {
+        let is_number_of_rows = !is_sum && titles.iter().all(|title| counts_records(title));
+        if are_servers || is_number_of_rows || !titles.iter().all(|title| counts_something(title)) {
             return Ok(());
         }
 

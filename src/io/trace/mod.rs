@@ -3,8 +3,8 @@
 //! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of `title`,
 //! `number`, `date` and `time`. `totals` leaves out running totals, and `calendar` the columns that
 //! only describe the time. `kinds` says which columns may be added up, and `rows` converts the rows
-//! to requests per second. `access_log` and `request_table` count files that have a line for each
-//! request. What remains ambiguous is an error that names the option to pass.
+//! to requests per second. `access_log`, with `log_counts`, and `request_table` count files that
+//! have a line for each request. What remains ambiguous is an error that names the option to pass.
 
 mod access_log;
 #[cfg(test)]
@@ -14,8 +14,11 @@ mod calendar;
 mod date;
 mod encoding;
 mod kinds;
+mod log_counts;
 mod number;
 mod options;
+#[cfg(test)]
+mod program_tests;
 mod report;
 mod request_table;
 mod rows;
@@ -102,7 +105,7 @@ fn explain_refusal(error: TraceError, head: &str) -> TraceError {
     if !error.choices.is_empty() || Separators::find(head).has_data(head) {
         return error;
     }
-    access_log::unknown_format(head).unwrap_or(error)
+    access_log::missing_times(head).or_else(|| access_log::unknown_format(head)).unwrap_or(error)
 }
 
 /// Returns true if a file that resembles a log is a table, even one that will be refused. A log can

@@ -267,6 +267,15 @@ pub fn counts_something(title: &str) -> bool {
         && !counts_rows
 }
 
+/// Returns true for a title such as `SampleCount` or `doc_count`, under which a report says how many records
+/// it has summed up in a row.
+pub fn counts_records(title: &str) -> bool {
+    let title_words = words(title);
+    let is_record = |word: &String| is_in(&noun(word), "sample doc document record row");
+    title_words.iter().any(is_record)
+        && title_words.iter().all(|word| is_record(word) || is_in(word, "count total sum"))
+}
+
 /// Returns true for the rate of all requests, such as `Requests/s`.
 pub fn is_general_rate(title: &str) -> bool {
     let is_general = |word: &String| is_general_word(word) || is_in(word, "rate rps rpm current");

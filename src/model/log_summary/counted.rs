@@ -1,15 +1,19 @@
 //! Collects the requests that count. A request can be in several logs, and health checks are no
 //! visitors.
 
+use std::collections::HashSet;
 use std::ops::Range;
+use std::ptr;
 
-use super::choice::{Calls, LineGroup, LineGroups, choose_requests};
+use super::choice::{Calls, LineGroup, LineGroups, choose_requests, count_doubtful};
 use super::copies::remove_copies;
+use super::durations::forget_doubtful_durations;
+use super::left_out::{CountedLines, Fate, SiteRoutes};
 use super::names::{NameId, Names};
 use super::paths::{Detail, PathRows};
 use super::silence::find_silences;
 use super::tally::{Field, Record, Tally};
-use super::{Counts, Outcome, Period, RequestFacts, fold};
+use super::{Counts, Layer, LineKind, Outcome, Period, RequestFacts, RequestLine, fold};
 use crate::model::cluster::DropletId;
 
 /// What one droplet has logged in the period.
@@ -20,17 +24,43 @@ pub(super) struct DropletLog<'a> {
     records: &'a [Record],
     /// The requests that count, with their records.
     requests: Vec<(&'a Record, RequestFacts)>,
+    /// The records that report a failure, whether they count or not.
+    failures: Vec<(&'a Record, RequestFacts)>,
     /// The times in which the droplet has logged no request, although the others predict some.
     pub silences: Vec<Range<i64>>,
 }
 
-impl DropletLog<'_> {
+impl<'a> DropletLog<'a> {
     pub fn requests(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
         self.requests.iter().map(|(record, request)| (*record, *request))
     }
 
+    pub fn requests_mut(&mut self) -> impl Iterator<Item = (&'a Record, &mut RequestFacts)> {
+        self.requests.iter_mut().map(|(record, request)| (*record, request))
+    }
+
+    /// Returns the requests that count as failed or unanswered.
+    fn counted_failures(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
+        self.requests().filter(|(_, request)| request.outcome.is_bad())
+    }
+
+    /// Removes the failures that count from `failures`, and returns the others.
+    fn keep_left_out_failures(&mut self) -> Vec<RequestLine> {
+        if self.failures.is_empty() {
+            return Vec::new();
+        }
+        let counted: HashSet<_> =
+            self.counted_failures().map(|(record, _)| ptr::from_ref(record)).collect();
+        self.failures.retain(|(record, _)| !counted.contains(&ptr::from_ref(*record)));
+        self.failures.iter().map(|(record, request)| record.line(*request)).collect()
+    }
+
     pub fn errors(&self) -> impl Iterator<Item = &Record> {
         self.records.iter().filter(|record| record.name(Field::Error) > 0)
+    }
+
+    pub fn request_count(&self) -> usize {
+        self.requests.len()
     }
 
     pub fn has_requests(&self) -> bool {
@@ -54,19 +84,26 @@ pub(super) struct Counted<'a> {
     pub period: Period,
     pub droplets: Vec<DropletLog<'a>>,
     pub calls: Calls,
+    pub uncounted_failures: usize,
 }
 
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
-        let (mut droplets, calls) = collect_requests(tally);
+        let (mut droplets, doubtful) = collect_requests(tally);
         remove_copies(&mut droplets);
+        let fates = account_for_failures(&mut droplets);
+        let count = |fate| fates.iter().filter(|it| **it == fate).count();
+        let calls = Calls { failures_left_out: count(Fate::Call), doubtful };
+        let uncounted_failures = count(Fate::Uncounted);
+        forget_doubtful_durations(&mut droplets);
+
         let silences = find_silences(&droplets, period);
         for (droplet, silences) in droplets.iter_mut().zip(silences) {
             droplet.silences = silences;
         }
 
         let paths = fold_paths(tally, &droplets, Detail::BusyValues);
-        Self { tally, paths, period, droplets, calls }
+        Self { tally, paths, period, droplets, calls, uncounted_failures }
     }
 
     /// Returns the same requests with coarser paths, so that popular products lose their rows.
@@ -122,8 +159,8 @@ fn fold_paths(tally: &Tally, droplets: &[DropletLog], detail: Detail) -> PathRow
     PathRows::new(tally.names(Field::Path), records, detail)
 }
 
-/// Returns for each droplet the requests of its visitors, and what was taken for calls.
-fn collect_requests(tally: &Tally) -> (Vec<DropletLog<'_>>, Calls) {
+/// Returns for each droplet the requests of its visitors, and how many of all these may be calls.
+fn collect_requests(tally: &Tally) -> (Vec<DropletLog<'_>>, usize) {
     let hides_agents = find_logs_that_hide_agents(tally);
     let group_of = |id, record: &Record, mut request: RequestFacts| {
         let log = record.name(Field::Log);
@@ -138,23 +175,70 @@ fn collect_requests(tally: &Tally) -> (Vec<DropletLog<'_>>, Calls) {
             groups.entry(group_of(id, record, request)).or_default().add(request, record.second);
         }
     }
-    let chosen = choose_requests(groups.clone());
-    let calls = Calls::of(&groups, &chosen);
+    groups.retain(|group, _| !group.is_remark());
+    let chosen = choose_requests(groups);
 
     let mut droplets = Vec::new();
     for (id, name, records) in tally.droplets() {
         let mut requests = Vec::with_capacity(records.len());
+        let mut failures = Vec::new();
         for record in records {
             let Some(mut request) = record.request else { continue };
-            let Some(lines) = chosen.get(&group_of(id, record, request)) else { continue };
-            if lines.counts.with_status == 0 {
+            let group = group_of(id, record, request);
+            let lines = chosen.get(&group);
+            let has_lost_status = lines.is_some_and(|lines| lines.counts.with_status == 0);
+            // In the format of a web server, a number that cannot be believed is a size.
+            let is_size = has_lost_status && request.kind == LineKind::Access;
+            if request.reports_failure() && !is_size && !group.is_check {
+                failures.push((record, request));
+            }
+            if has_lost_status {
                 request.outcome = Outcome::Unknown;
             }
-            requests.push((record, request));
+            if lines.is_some() {
+                requests.push((record, request));
+            }
         }
-        droplets.push(DropletLog { id, name, records, requests, silences: Vec::new() });
+        droplets.push(DropletLog { id, name, records, requests, failures, silences: Vec::new() });
     }
-    (droplets, calls)
+    (droplets, count_doubtful(&chosen))
+}
+
+/// Returns the fates of the failures that were left out, and counts those that turn out to be requests.
+fn account_for_failures(droplets: &mut [DropletLog]) -> Vec<Fate> {
+    let left_out: Vec<_> = droplets.iter_mut().map(DropletLog::keep_left_out_failures).collect();
+    let requests = || droplets.iter().flat_map(DropletLog::requests).map(|(_, request)| request);
+    let routes = SiteRoutes::find(left_out.iter().flatten(), requests());
+    // A droplet that fails every request has no line that counts so far.
+    let usual_layer = requests().next().map(|request| request.layer);
+
+    let mut fates = Vec::new();
+    for (droplet, left_out) in droplets.iter_mut().zip(left_out) {
+        let records = std::mem::take(&mut droplet.failures);
+        if left_out.is_empty() {
+            continue;
+        }
+        let layer = droplet.requests.first().map(|(_, request)| request.layer).or(usual_layer);
+        let has_statuses = droplet.requests().any(|(_, it)| it.outcome != Outcome::Unknown);
+        let counted = CountedLines {
+            failures: droplet.counted_failures().map(|(record, it)| record.line(it)).collect(),
+            are_of_application: layer == Some(Layer::Application)
+                && (has_statuses || !droplet.has_requests()),
+            routes: &routes,
+        };
+
+        let before = droplet.requests.len();
+        for (index, fate) in counted.judge(&left_out) {
+            if fate == Fate::Request {
+                droplet.requests.push(records[index]);
+            }
+            fates.push(fate);
+        }
+        if droplet.requests.len() > before {
+            droplet.requests.sort_by_key(|(record, _)| record.second);
+        }
+    }
+    fates
 }
 
 /// Returns for each log whether it has visitors, but no agent for any of them. A missing agent is no

@@ -52,12 +52,15 @@ pub fn bare_path(target: &str) -> &str {
     }
 }
 
+pub(super) fn is_static_file(path: &str) -> bool {
+    let Some(dot) = memrchr(b'.', path.as_bytes()) else { return false };
+    STATIC_EXTENSIONS.iter().any(|known| path[dot + 1..].eq_ignore_ascii_case(known))
+}
+
 /// Returns a name such as `GET /products/*`.
 pub fn path(method: Option<&str>, target: &str) -> String {
     let path = bare_path(target);
-    if let Some(dot) = memrchr(b'.', path.as_bytes())
-        && STATIC_EXTENSIONS.iter().any(|known| path[dot + 1..].eq_ignore_ascii_case(known))
-    {
+    if is_static_file(path) {
         return STATIC_FILES.to_owned();
     }
 

@@ -9,11 +9,15 @@ use jiff::Timestamp;
 
 use super::counted::{Counted, DropletLog};
 use super::silence::{MIN_SILENCE_S, find_common_end};
-use super::{Counts, MIN_FAILURES};
+use super::{Counts, MIN_FAILURES, Period};
 use crate::model::cluster::{DropletId, Responses};
 
 /// How many requests the load balancer may count per logged one. Static files often go unlogged.
 const MAX_REQUESTS_PER_LINE: f64 = 10.0;
+
+/// How many requests the logs may have for each one that the load balancer counts. Some reach a droplet
+/// directly, such as those of a monitor.
+const MAX_LINES_PER_REQUEST: f64 = 1.5;
 
 /// How many requests must be expected before a shortfall is reported. With fewer, chance decides
 /// which droplet gets them.
@@ -49,11 +53,29 @@ pub struct BalancerCounts {
     pub step: Duration,
 }
 
+impl BalancerCounts {
+    fn steps_in(&self, period: Period) -> Vec<Responses> {
+        let length_s = self.step.as_secs().cast_signed();
+        let mut steps = self.steps.clone();
+        steps.retain(|it| {
+            it.at.as_second() - length_s >= period.since.as_second() && it.at <= period.until
+        });
+        steps
+    }
+}
+
 /// How much less the logs have than the load balancer, in the time for which both have counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shortfall {
     Requests { logged: usize, expected: usize },
     Errors { logged: usize, expected: usize },
+}
+
+/// How many requests the logs have, in a time for which the load balancer has counted clearly fewer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Surplus {
+    pub logged: usize,
+    pub expected: usize,
 }
 
 /// A time in which a serving droplet has logged no request.
@@ -72,6 +94,7 @@ pub struct Silence {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Gaps {
     pub shortfall: Option<Shortfall>,
+    pub surplus: Option<Surplus>,
     /// The names of the serving droplets whose logs were not read completely.
     pub unread: Vec<String>,
     /// At most one silence for each droplet: the one that continues, or else the longest.
@@ -108,6 +131,7 @@ impl Gaps {
         }
         if let Some(balancer) = &expected.balancer {
             gaps.shortfall = find_shortfall(&read, balancer, counted);
+            gaps.surplus = find_surplus(balancer, counted);
         }
         gaps
     }
@@ -148,12 +172,8 @@ fn find_shortfall(
     balancer: &BalancerCounts,
     counted: &Counted,
 ) -> Option<Shortfall> {
-    let period = counted.period;
     let length_s = balancer.step.as_secs().cast_signed();
-    let mut steps = balancer.steps.clone();
-    steps.retain(|it| {
-        it.at.as_second() - length_s >= period.since.as_second() && it.at <= period.until
-    });
+    let steps = balancer.steps_in(counted.period);
     let whole = Comparison::of(&steps, counted, length_s)?;
     // The last third is compared too, so that a log that starts late is not taken for a wrong one.
     let newest = Comparison::of(&steps[steps.len() * 2 / 3..], counted, length_s)?;
@@ -183,6 +203,36 @@ fn find_shortfall(
         });
     }
     None
+}
+
+fn find_surplus(balancer: &BalancerCounts, counted: &Counted) -> Option<Surplus> {
+    let period = counted.period;
+    let length_s = balancer.step.as_secs().cast_signed();
+    let steps = balancer.steps_in(period);
+    let expected = Responses::sum(&steps)?.all;
+    let most = expected * MAX_LINES_PER_REQUEST;
+    let all: usize = counted.droplets.iter().map(DropletLog::request_count).sum();
+    if expected < MIN_EXPECTED_REQUESTS || all as f64 <= most {
+        return None;
+    }
+
+    // Steps can be missing, so only the time of those that exist is compared.
+    let ends: BTreeSet<i64> = steps.iter().map(|step| step.at.as_second()).collect();
+    let count = |shift_s: i64| {
+        let seconds = counted.requests().map(|(record, _)| record.second + shift_s);
+        seconds.filter(|second| ends.range(second + 1..=second + length_s).next().is_some()).count()
+    };
+    // The API's steps need not line up with the logs. A step earlier or later must show a surplus too, as
+    // far as the logs reach.
+    let mut fewest = count(0);
+    let logged = fewest;
+    if ends.first()? - 2 * length_s >= period.since.as_second() {
+        fewest = fewest.min(count(length_s));
+    }
+    if ends.last()? + length_s <= period.until.as_second() {
+        fewest = fewest.min(count(-length_s));
+    }
+    (fewest as f64 > most).then_some(Surplus { logged, expected: round(expected) })
 }
 
 /// What the load balancer and the logs have for the same time.

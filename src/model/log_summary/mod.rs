@@ -6,8 +6,9 @@
 //!
 //! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes
 //!    for each line, in which `names` replaces each name with a number.
-//! 2. `counted` collects the requests that `choice` has selected, without the `copies` that a
-//!    second log has of them. `paths` groups similar paths into rows.
+//! 2. `counted` collects the requests that `choice` has selected, without the `copies` that
+//!    `pairing` finds. `left_out` accounts for the failures in all other lines, `durations` checks
+//!    their unit, and `paths` groups similar paths into rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
 //! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date
 //!    them. `sites` tells the busiest site from the others. `traffic` finds a busy client, and
@@ -17,11 +18,15 @@
 mod choice;
 mod copies;
 mod counted;
+mod durations;
 pub mod fold;
 mod gaps;
+mod left_out;
+mod line;
 mod names;
 mod outage;
 mod outliers;
+mod pairing;
 mod paths;
 mod rows;
 mod silence;
@@ -38,8 +43,11 @@ use std::time::Duration;
 
 pub use choice::{Calls, GroupLines, LineGroup, StatusGuesses, choose_requests};
 use counted::Counted;
-pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall};
+pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall, Surplus};
 use jiff::Timestamp;
+pub use left_out::{CountedLines, Fate, SiteRoutes};
+pub use line::{LineFormat, PathHash, RequestLine};
+pub use pairing::find_copied_formats;
 pub use paths::is_in_row;
 pub use rows::{ErrorRow, Row};
 use slowness::SlowDroplets;
@@ -80,11 +88,16 @@ pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
+    /// Whether the line has a plain number for its duration, which was taken for milliseconds.
+    pub is_unit_assumed: bool,
     pub is_in_error_message: bool,
     /// Whether an application has logged it as a warning or an error, which few of its requests are.
     pub is_in_warning: bool,
     /// Whether the line has the path of its request, and not a whole URL.
     pub has_path: bool,
+    pub has_whole_url: bool,
+    /// Whether more than a whole URL shows that the line is a call, such as the message "upstream call".
+    pub is_surely_call: bool,
     /// Whether the line has the address or the agent of a client.
     pub has_client: bool,
     /// Whether the line has the status 500, with which applications report their own failures.
@@ -95,8 +108,17 @@ pub struct RequestFacts {
     pub direction: Direction,
     /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
-    /// A hash of the path before folding, which identifies the same request in another log.
-    pub path_hash: u16,
+    /// Identifies the same request in another line.
+    pub path: Option<PathHash>,
+    /// A hash of the line's layout, which tells apart the programs that share a log.
+    pub shape: u8,
+}
+
+impl RequestFacts {
+    /// Returns true if the line says that its request has failed or got no answer.
+    pub fn reports_failure(self) -> bool {
+        self.outcome.is_bad() && self.kind != LineKind::Guessed
+    }
 }
 
 /// How surely a line is the one that reports a visitor's request. Applications also log their steps
@@ -154,7 +176,7 @@ pub enum Layer {
     /// An application's message that starts with a request but lacks its outcome, as in `INFO GET /cart`.
     Mention,
     /// A line that may be about anything with a status, such as a job. The summary reads all sorts of logs
-    /// and ignores it. `backtest` gets a file of traffic, and counts it if there is hardly anything else.
+    /// and only accounts for its failure. `backtest` gets a file of traffic, and counts it if there is hardly anything else.
     Remark,
 }
 
@@ -178,7 +200,7 @@ impl Outcome {
         }
     }
 
-    fn is_bad(self) -> bool {
+    pub fn is_bad(self) -> bool {
         matches!(self, Self::Failed | Self::Unanswered)
     }
 }
@@ -324,6 +346,8 @@ pub struct Summary {
     pub period: Period,
     pub total: Counts,
     pub calls: Calls,
+    /// The failures in lines that look like requests, but neither count nor repeat a line that does.
+    pub uncounted_failures: usize,
     /// What explains the failures of the busiest site, or else a busy client.
     pub suspect: Option<Suspect>,
     other_sites: Vec<OtherSite>,
@@ -347,6 +371,7 @@ impl Summary {
             period: counted.period,
             total: Counts::of(counted.requests()),
             calls: counted.calls,
+            uncounted_failures: counted.uncounted_failures,
             gaps: Gaps::find(counted, expected),
             silent: silent.map(|droplet| droplet.id).collect(),
             ..Self::default()

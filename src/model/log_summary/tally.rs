@@ -9,7 +9,7 @@ use super::counted::Counted;
 use super::gaps::Expected;
 use super::names::{MAX_NAMES, NameId, Names, UNNAMED};
 use super::paths::{Detail, PathRows};
-use super::{ErrorRow, LineFacts, Period, RequestFacts, RowKey, Summary, Table};
+use super::{ErrorRow, LineFacts, Period, RequestFacts, RequestLine, RowKey, Summary, Table};
 use crate::model::cluster::DropletId;
 
 /// The most records that are kept: over five minutes of ten droplets with 200 lines a second each.
@@ -37,6 +37,10 @@ pub(super) struct Record {
 impl Record {
     pub fn name(&self, field: Field) -> NameId {
         self.names[field as usize]
+    }
+
+    pub fn line(&self, request: RequestFacts) -> RequestLine {
+        RequestLine { log: self.name(Field::Log), second: self.second, request }
     }
 }
 

@@ -32,7 +32,11 @@ fn request(target: &str, status: u16) -> LineFacts {
             kind: LineKind::Named,
             direction: Direction::Incoming,
             is_forwarded: false,
-            path_hash: 0,
+            is_unit_assumed: false,
+            has_whole_url: false,
+            is_surely_call: false,
+            path: Some(PathHash::default()),
+            shape: 0,
         }),
         path: Some(fold::path(Some("GET"), target)),
         agent: Some(fold::BROWSERS.to_owned()),
@@ -359,7 +363,7 @@ proptest! {
         let alone = summarise(&mut tally);
         // With the same path in the same seconds, the other site's log would count as a copy.
         let mut failed = request("/", 502);
-        failed.request.as_mut().unwrap().path_hash = 1;
+        failed.request.as_mut().unwrap().path = Some(PathHash::of("/staging"));
         for id in droplets {
             for index in 0..requests {
                 let second = at(index * END_S / requests);
@@ -575,6 +579,24 @@ fn logs_that_lack_what_the_load_balancer_counts_say_so_first() {
     let mut one_of_three = Tally::default();
     add(&mut one_of_three, &[1], 100, &request("/", 200));
     assert_eq!(sentences(&mut one_of_three, &expected(2900.0, 900.0)), ["100 requests, 0 failed"]);
+}
+
+#[test]
+fn logs_that_have_clearly_more_requests_than_the_load_balancer_say_so() {
+    let surplus =
+        |expected: &Expected| site(&[]).summarise(at(0), at(END_S), &[], expected).gaps.surplus;
+    assert_eq!(surplus(&expected(150.0, 0.0)), Some(Surplus { logged: 300, expected: 150 }));
+    // A load balancer that only forwards connections counts no requests.
+    for all in [0.0, 220.0, 300.0, 900.0] {
+        assert_eq!(surplus(&expected(all, 0.0)), None, "{all}");
+    }
+
+    let mut with_missing_steps = expected(0.0, 0.0);
+    let balancer = with_missing_steps.balancer.as_mut().unwrap();
+    balancer.step = Duration::from_secs(20);
+    balancer.steps =
+        [20, 100].map(|end| Responses { at: at(end), all: 60.0, ..Responses::default() }).into();
+    assert_eq!(surplus(&with_missing_steps), None);
 }
 
 #[test]

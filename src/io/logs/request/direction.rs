@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::target::{TargetName, has_any, is_whole_url};
+use super::target::{TargetName, has_any};
 use super::{METHODS, Request, find_target};
 use crate::io::logs::Severity;
 use crate::io::logs::formats::CALLS;
@@ -47,7 +47,7 @@ pub(super) fn direction_of_record(
     message: &str,
     json: &str,
 ) -> Direction {
-    let has_whole_url = request.target.as_deref().is_some_and(is_whole_url);
+    let has_whole_url = request.has_whole_url();
     if has_whole_url && request.kind != LineKind::Named {
         return Direction::Outgoing;
     }
@@ -92,17 +92,25 @@ pub(super) fn direction_of_text(line: &str, path: Option<&str>) -> Direction {
     // A server that logs whole URLs usually names its client.
     let is_address =
         |word: &str| word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok();
-    if follows_path || line.split([' ', '=', '"']).any(is_address) {
+    // ASP.NET writes the protocol first, as no client does.
+    let follows_protocol =
+        line[..call_start].rsplit(' ').nth(1).is_some_and(|word| word.starts_with("HTTP/"));
+    if follows_path || follows_protocol || line.split([' ', '=', '"']).any(is_address) {
         return Direction::Incoming;
     }
 
-    let is_of_client = first_word.starts_with("http") || line.contains("HTTP Request: ");
+    let is_of_client = first_word.starts_with("http");
     let has_method = METHODS.contains(&first_word) || line.contains("method=");
-    if is_of_client || !has_method || describes_call(line) {
+    if is_of_client || !has_method || names_call(line) {
         Direction::Outgoing
     } else {
         Direction::Unclear
     }
+}
+
+/// Returns true if the words of a line say that it is about a call.
+pub(super) fn names_call(line: &str) -> bool {
+    line.contains("HTTP Request: ") || describes_call(line)
 }
 
 fn describes_call(message: &str) -> bool {
@@ -120,7 +128,7 @@ impl Request<'_> {
         self.direction == Direction::Unclear
             && self.warns_of_failure()
             && self.duration_ms.is_none()
-            && self.target.as_deref().is_some_and(is_whole_url)
+            && self.has_whole_url()
     }
 
     /// Clients report a failed call as a warning, whereas a failed request is usually an error.

@@ -20,7 +20,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-use direction::direction_of_text;
+use direction::{direction_of_text, names_call};
 use jiff::Timestamp;
 use jiff::tz::Offset;
 use memchr::memmem::Finder;
@@ -30,11 +30,12 @@ pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;
 
 use super::formats::{
-    DURATIONS, LEVEL_NAMES, LEVELS, SIZES_AT_END, STATUSES, TARGETS, without_colors,
+    DURATIONS, LEVEL_NAMES, LEVELS, NO_ANSWERS, SIZES_AT_END, STATUSES, TARGETS, URLS,
+    without_colors,
 };
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
-use crate::model::log_summary::{Direction, Layer, LineKind, Outcome, RequestFacts};
+use crate::model::log_summary::{Direction, Layer, LineKind, Outcome, PathHash, RequestFacts};
 use crate::util::text::split_at_byte;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
@@ -61,6 +62,8 @@ pub(crate) struct Request<'a> {
     /// The HTTP status, or zero if the connection ended without a response.
     pub status: Option<u16>,
     pub duration_ms: Option<f64>,
+    /// Whether the duration is a plain number, which was taken for milliseconds.
+    is_unit_assumed: bool,
     /// The user agent. `None` if the format has none, and `-` or empty if the client sent none.
     pub agent: Option<Cow<'a, str>>,
     /// The client. Traefik logs the whole list of `X-Forwarded-For` here, with its commas.
@@ -76,6 +79,10 @@ pub(crate) struct Request<'a> {
     is_bare_record: bool,
     pub kind: LineKind,
     direction: Direction,
+    /// Whether more than a whole URL shows that the line is a call.
+    is_surely_call: bool,
+    /// A hash of the layout of the line.
+    shape: u8,
     /// The layer that the format suggests. The name of a log can tell more.
     pub layer: Layer,
     /// The level that the line states, if it has been read.
@@ -116,7 +123,7 @@ pub(super) fn read_timed_record(line: &str) -> Option<(Timestamp, Option<Request
 
 fn read_text(line: &str) -> Option<Request<'_>> {
     match read_by_patterns(line) {
-        Some(request) => Some(request.classify(line)),
+        Some(request) => Some(request.classify(line).with_whole_url(line)),
         None => read_mention(line),
     }
 }
@@ -167,7 +174,7 @@ fn is_message_of_caddy(json: &str) -> bool {
 }
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {
-    let status = find_status(line);
+    let (status, row) = find_status_and_row(line).or_else(|| find_no_answer(line)).unzip();
     let has_custom_format = is_custom_format(line);
     if status.is_none() && !has_custom_format {
         return None;
@@ -182,8 +189,15 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
         status,
         duration_ms: DURATIONS.first(line).and_then(|(_, text)| parse_duration_ms(text)),
         has_custom_format,
+        shape: row.map_or(0, |row| row + 1),
         ..Request::default()
     })
+}
+
+/// Returns the status 0 for a request that got no answer, with a row that no status has.
+fn find_no_answer(line: &str) -> Option<(u16, u8)> {
+    let is_unanswered = line.contains(" - - ms") && NO_ANSWERS.find(line).next().is_some();
+    is_unanswered.then_some((0, u8::MAX - 1))
 }
 
 /// Recognises a time in brackets with the fields of a request, in any order.
@@ -239,12 +253,18 @@ fn is_level(field: &str) -> bool {
 }
 
 fn find_status(text: &str) -> Option<u16> {
+    find_status_and_row(text).map(|(status, _)| status)
+}
+
+/// Returns a status, and the row of `STATUSES` that has found it.
+fn find_status_and_row(text: &str) -> Option<(u16, u8)> {
     // Most messages have no number of three digits, which is much quicker to see.
     let mut numbers = text.as_bytes().split(|byte| !byte.is_ascii_digit());
     if !numbers.any(|digits| digits.len() == 3) || ends_with_size(text) {
         return None;
     }
-    STATUSES.first(text)?.1.parse().ok()
+    let found = STATUSES.earliest(text)?;
+    Some((found.text.parse().ok()?, found.row))
 }
 
 /// Recognises a line of Apache's `ssl_request_log`, which has no status.
@@ -290,7 +310,20 @@ fn split_request_line(text: &str) -> Option<(&str, &str)> {
     Some((method, split_at_byte(rest, b' ').map_or(rest, |(target, _)| target)))
 }
 
-impl Request<'_> {
+impl<'a> Request<'a> {
+    /// Takes the whole URL in a text for its target. That comes last, because such a URL is no sign that the
+    /// program has served the request.
+    fn with_whole_url(mut self, line: &'a str) -> Self {
+        if self.target.is_none()
+            && line.contains("://")
+            && let Some((_, url)) = URLS.first(line)
+        {
+            self.target = Some(url.into());
+            self.is_surely_call &= names_call(line);
+        }
+        self
+    }
+
     /// Completes what the fields alone do not say.
     fn classify(mut self, line: &str) -> Self {
         // A level before a record takes precedence over the one in it.
@@ -312,6 +345,9 @@ impl Request<'_> {
         if self.warns_of_call() {
             self.direction = Direction::Outgoing;
         }
+        if self.direction == Direction::Outgoing {
+            self.is_surely_call = !self.has_whole_url() || names_call(line);
+        }
         self
     }
 
@@ -325,13 +361,21 @@ impl Request<'_> {
         let is_complete =
             self.target.is_some() && (self.duration_ms.is_some() || self.is_bare_record);
         is_complete
-            || self.outcome() == Outcome::Failed
+            || self.outcome().is_bad()
             || self.level.unwrap_or_else(|| Severity::of_words_before(self, line))
                 != Severity::Error
     }
 
     pub fn outcome(&self) -> Outcome {
         Outcome::of_status(self.status)
+    }
+
+    fn has_whole_url(&self) -> bool {
+        self.target.as_deref().is_some_and(target::is_whole_url)
+    }
+
+    pub fn path_hash(&self) -> Option<PathHash> {
+        self.target.as_deref().map(PathHash::of)
     }
 
     /// Returns what decides whether the line counts, as far as it tells without its log and its cluster.
@@ -341,20 +385,25 @@ impl Request<'_> {
         let least = if is_call { Severity::Warning } else { Severity::Error };
         #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
         let duration_ms = self.duration_ms.map(|ms| ms as f32);
+        let has_whole_url = self.has_whole_url();
         RequestFacts {
             layer: self.layer,
             outcome: self.outcome(),
             duration_ms,
+            is_unit_assumed: self.is_unit_assumed,
             is_in_error_message: !self.has_server_format && self.level >= Some(least),
             is_in_warning: !self.has_server_format && self.level >= Some(Severity::Warning),
-            has_path: self.target.as_deref().is_some_and(|it| !target::is_whole_url(it)),
+            has_path: self.target.is_some() && !has_whole_url,
+            has_whole_url,
+            is_surely_call: self.is_surely_call,
             has_client: self.has_client(),
             may_be_own_failure: self.status == Some(500),
             may_be_check: false,
             kind: self.kind,
             direction: self.direction,
             is_forwarded: false,
-            path_hash: 0,
+            path: None,
+            shape: self.shape,
         }
     }
 
@@ -397,7 +446,10 @@ impl Request<'_> {
             may_be_report: self.may_be_report,
             is_bare_record: self.is_bare_record,
             kind: self.kind,
+            is_unit_assumed: self.is_unit_assumed,
             direction: self.direction,
+            is_surely_call: self.is_surely_call,
+            shape: self.shape,
             layer: self.layer,
             level: self.level,
             stamp: self.stamp,

@@ -82,7 +82,7 @@ impl Field {
             "request_time" => Self::Duration(1e3),
             "responseTime" | "duration_ms" | "latency_ms" | "elapsed_ms" => Self::Duration(1.0),
             "Duration" => Self::Duration(1e-6),
-            "duration" => Self::PlainDuration,
+            "duration" | "dur" => Self::PlainDuration,
             "remote_addr" | "remote_ip" | "client_ip" | "remoteAddress" | "ClientHost" | "ip" => {
                 Self::Address
             }
@@ -122,7 +122,12 @@ fn visit(json: &str) -> Record<'_> {
 }
 
 fn complete<'a>(record: Record<'a>, json: &str) -> Option<Request<'a>> {
-    let Record { mut request, search, message, has_text, has_error, has_level } = record;
+    let Record { mut request, search, message, has_text, has_error, has_level, has_empty_status } =
+        record;
+    // A request that has ended without a status got no answer, as when pino logs "request aborted".
+    if has_empty_status && request.duration_ms.is_some() && request.status.is_none() {
+        request.status = Some(0);
+    }
     let is_method_named = request.method.is_some() || search.is_method_named();
     let has_further_url = search.has_further_url();
     let mut name = TargetName::Usual;
@@ -184,6 +189,27 @@ struct Record<'a> {
     has_text: bool,
     has_error: bool,
     has_level: bool,
+    /// Whether the field for the status is `null` or a dash.
+    has_empty_status: bool,
+}
+
+impl Record<'_> {
+    fn note_field(&mut self, field: Field, name: &str, parent: Field) {
+        match field {
+            Field::Other | Field::Nested => self.has_level |= may_name_level(name),
+            Field::Error => self.has_error = true,
+            Field::Message => self.has_text = true,
+            // A program writes the remaining fields for each request, and always in the same order.
+            _ if !matches!(parent, Field::Headers) => {
+                self.has_level |= matches!(field, Field::Level);
+                let shape = &mut self.request.shape;
+                for byte in name.as_bytes() {
+                    *shape = shape.wrapping_mul(31).wrapping_add(*byte);
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Reads a key, and only copies it if it has escapes.
@@ -224,7 +250,7 @@ struct ValueReader<'r, 'a> {
 
 impl<'a> ValueReader<'_, 'a> {
     fn set_text(self, text: Cow<'a, str>) {
-        let Record { request, search, message, .. } = &mut *self.record;
+        let Record { request, search, message, has_empty_status, .. } = &mut *self.record;
         match self.field {
             // Django logs a Python object such as `<socket …>` as `request`, not a request line.
             Field::Request if !text.starts_with('<') => {
@@ -245,6 +271,7 @@ impl<'a> ValueReader<'_, 'a> {
                 request.has_server_format |= is_target && SERVER_TARGETS.contains(&self.name);
             }
             Field::Nested => _ = search.add(self.parent, self.name, text, true),
+            Field::Status if text == "-" => *has_empty_status = true,
             Field::Status if request.status.is_none() => request.status = text.parse().ok(),
             Field::Duration(_) | Field::PlainDuration => match text.parse() {
                 Ok(number) => self.set_number(number),
@@ -262,7 +289,10 @@ impl<'a> ValueReader<'_, 'a> {
             Field::Time | Field::Level => return self.set_text(number.to_string().into()),
             Field::Duration(unit_ms) => unit_ms,
             Field::PlainDuration if self.record.request.has_server_format => 1e3,
-            Field::PlainDuration => 1.0,
+            Field::PlainDuration => {
+                self.record.request.is_unit_assumed = true;
+                1.0
+            }
             _ => return,
         };
         self.record.request.duration_ms = Some(number * unit_ms);
@@ -302,9 +332,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
                 fields.next_value::<IgnoredAny>()?;
                 continue;
             };
-            self.record.has_text |= field == Field::Message;
-            self.record.has_level |= field == Field::Level || may_name_level(&name);
-            self.record.has_error |= field == Field::Error;
+            self.record.note_field(field, &name, self.field);
             fields.next_value_seed(ValueReader {
                 field,
                 parent: self.name,
@@ -340,6 +368,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
         } else if self.field == Field::PlainDuration {
             // A whole number is in milliseconds, because seconds would have a fraction.
             self.record.request.duration_ms = Some(number as f64);
+            self.record.request.is_unit_assumed = true;
         } else {
             self.set_number(number as f64);
         }
@@ -360,6 +389,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
     }
 
     fn visit_unit<E>(self) -> Result<(), E> {
+        self.record.has_empty_status |= self.field == Field::Status;
         Ok(())
     }
 }

@@ -175,7 +175,7 @@ fn split_stamp(text: &str) -> Option<(Stamp, &str)> {
 /// Reads `"GET / HTTP/1.1" 200 512 "referrer" "agent"`, and what people commonly add to that.
 fn read_common<'a>(text: &'a str, request: &mut Request<'a>) -> Option<()> {
     let (request_line, rest) = split_quoted(text)?;
-    let (status, mut rest) = split_status(rest)?;
+    let (status, mut rest) = split_status(rest).or_else(|| split_no_answer(rest))?;
     request.set_target(split_request_line(request_line));
     request.status = Some(status);
 
@@ -265,6 +265,12 @@ fn split_status(text: &str) -> Option<(u16, &str)> {
     };
     let digit = |byte: u8| u16::from(byte - b'0');
     Some((digit(hundreds) * 100 + digit(tens) * 10 + digit(ones), rest))
+}
+
+/// Reads the dashes that morgan writes for the status and the size of a response that was never sent.
+fn split_no_answer(text: &str) -> Option<(u16, &str)> {
+    let rest = text.strip_prefix("- -")?.trim_ascii();
+    (rest.is_empty() || rest.starts_with('"')).then_some((0, rest))
 }
 
 fn split_word(text: &str) -> (&str, &str) {

@@ -29,6 +29,12 @@ fn each_format_reads_its_example() {
     for line in CALLS.examples() {
         assert_eq!(read_request(line).unwrap().direction, Direction::Outgoing, "{line}");
     }
+    for line in NO_ANSWERS.examples() {
+        assert_eq!(read_request(line).unwrap().status, Some(0), "{line}");
+    }
+    for line in URLS.examples() {
+        assert_eq!(read_request(line).unwrap().target.unwrap(), "https://a.example/cart");
+    }
     for line in TARGETS.examples() {
         assert_eq!(find_target(line), Some(("PUT", "/cart")), "{line}");
     }

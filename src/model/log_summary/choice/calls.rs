@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::group::{LineGroup, LineGroups, reaches, remove_beside, sum};
-use super::{MAX_ERROR_MESSAGES_PER_FAILURE, MIN_SHARE_OF_REPEATS, MIN_SHARE_OF_SURER_RECORDS};
+use super::{MIN_SHARE_OF_REPEATS, MIN_SHARE_OF_SURER_RECORDS};
 use crate::model::log_summary::{Counts, Direction, Layer, LineKind};
 
 /// How many calls to other services an application is assumed to log for one request, at most.
@@ -18,25 +18,14 @@ pub struct Calls {
     pub doubtful: usize,
 }
 
-impl Calls {
-    /// Compares all groups of the logs with the chosen ones.
-    pub(in crate::model::log_summary) fn of(all: &LineGroups, chosen: &LineGroups) -> Self {
-        let may_be_call = |group: LineGroup| group.direction != Direction::Incoming;
-        // Behind a web server, none of an application's lines count, whatever they are about.
-        let layers: BTreeSet<_> = chosen.keys().map(|group| group.layer).collect();
-        let is_in_question = |group: LineGroup| layers.is_empty() || layers.contains(&group.layer);
-        let left_out = sum(all, |group, _| {
-            let looks_like_call = may_be_call(group) || group.kind == LineKind::Message;
-            looks_like_call && is_in_question(group) && !chosen.contains_key(&group)
-        });
-
-        let served = chosen.keys().filter(|group| is_served(**group));
-        let logs: BTreeSet<_> = served.map(|group| (group.droplet, group.log)).collect();
-        let doubtful = sum(chosen, |group, _| {
-            may_be_call(group) && logs.contains(&(group.droplet, group.log))
-        });
-        Self { failures_left_out: left_out.failed, doubtful: doubtful.requests }
-    }
+/// Returns [`Calls::doubtful`] for the chosen groups.
+pub fn count_doubtful(chosen: &LineGroups) -> usize {
+    let served = chosen.keys().filter(|group| is_served(**group));
+    let logs: BTreeSet<_> = served.map(|group| (group.droplet, group.log)).collect();
+    let doubtful = sum(chosen, |group, _| {
+        group.direction != Direction::Incoming && logs.contains(&(group.droplet, group.log))
+    });
+    doubtful.requests
 }
 
 /// Returns true for lines that may be calls as well as requests. The status of a job is neither.
@@ -59,14 +48,7 @@ pub(super) fn remove_unclear(log: &mut LineGroups) {
 
     let are_enough = reaches(requests.requests, MIN_SHARE_OF_REPEATS, unclear)
         || of_visitors.requests * MAX_CALLS_PER_REQUEST >= unclear;
-    if !are_enough {
-        return;
-    }
-
-    let unclear_lines = log.iter().filter(|(group, _)| is_unclear(**group));
-    let own_failures: usize = unclear_lines.map(|(_, lines)| lines.own_failures).sum();
-    let hides_failures = own_failures > requests.failed * MAX_ERROR_MESSAGES_PER_FAILURE;
-    if !hides_failures {
+    if are_enough {
         remove_beside(log, is_unclear, is_request);
     }
 }

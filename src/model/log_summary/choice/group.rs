@@ -20,7 +20,7 @@ pub struct LineGroup {
     pub(super) is_in_warning: bool,
     pub(super) has_path: bool,
     pub(super) has_client: bool,
-    pub(super) is_check: bool,
+    pub is_check: bool,
 }
 
 impl LineGroup {
@@ -49,6 +49,10 @@ impl LineGroup {
         }
     }
 
+    pub fn is_remark(self) -> bool {
+        self.layer == Layer::Remark
+    }
+
     /// Returns true if the lines have a number that is no status, where other lines may have one.
     pub(super) fn has_odd_number(self) -> bool {
         self.kind == LineKind::Guessed && !self.has_status
@@ -59,8 +63,6 @@ impl LineGroup {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct GroupLines {
     pub counts: Counts,
-    /// How many lines have [`RequestFacts::may_be_own_failure`].
-    pub(super) own_failures: usize,
     /// The seconds of the earliest and of the latest line.
     seconds: Option<[i64; 2]>,
 }
@@ -68,9 +70,19 @@ pub struct GroupLines {
 impl GroupLines {
     pub fn add(&mut self, request: RequestFacts, second: i64) {
         self.counts.count(request.outcome);
-        self.own_failures += usize::from(request.may_be_own_failure);
-        let [first, last] = self.seconds.unwrap_or([second; 2]);
-        self.seconds = Some([first.min(second), last.max(second)]);
+        self.extend_to([second; 2]);
+    }
+
+    pub fn include(&mut self, other: Self) {
+        self.counts.include(other.counts);
+        if let Some(seconds) = other.seconds {
+            self.extend_to(seconds);
+        }
+    }
+
+    fn extend_to(&mut self, [start, end]: [i64; 2]) {
+        let [first, last] = self.seconds.unwrap_or([start, end]);
+        self.seconds = Some([first.min(start), last.max(end)]);
     }
 }
 

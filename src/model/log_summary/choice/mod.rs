@@ -3,7 +3,8 @@
 //! A single line is rarely enough to decide, so the rules compare `group`s of similar lines in a
 //! log. They remove `calls` to other services and `repeats` of the same request, and ignore
 //! implausible `statuses`. If a log is ambiguous, its lines count, because hiding a failure is
-//! worse than counting a request twice.
+//! worse than counting a request twice. `left_out` then judges each failure in the groups that
+//! were removed.
 
 mod calls;
 mod group;
@@ -12,7 +13,7 @@ mod statuses;
 
 use std::collections::BTreeMap;
 
-pub use calls::Calls;
+pub use calls::{Calls, count_doubtful};
 pub use group::{GroupLines, LineGroup, LineGroups};
 use group::{for_each, sum};
 pub use statuses::StatusGuesses;
@@ -28,9 +29,6 @@ const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
 
 /// The share of the lines of one sort that another sort must reach to have a line for each of them.
 const MIN_SHARE_OF_REPEATS: f64 = 0.8;
-
-/// How many records with a status an application usually adds to that of a failed request, at most.
-const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
 
 /// Returns the groups that have each request of a visitor once. A group whose statuses cannot be
 /// believed has none in its counts.
@@ -51,7 +49,6 @@ pub fn choose_requests(mut groups: LineGroups) -> LineGroups {
 fn keep_one_line_for_each_request(log: &mut LineGroups) {
     statuses::forget_wrong_guesses(log);
     repeats::remove_starts(log);
-    for_each(log, |group| group.droplet, repeats::remove_second_format);
     repeats::remove_messages(log);
     statuses::forget_rare_statuses(log);
 }

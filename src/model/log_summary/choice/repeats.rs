@@ -1,8 +1,11 @@
 //! Leaves out the further lines that an application writes about a request.
 
 use super::group::{LineGroup, LineGroups, reaches, remove_beside, sum};
-use super::{MAX_ERROR_MESSAGES_PER_FAILURE, MIN_SHARE_OF_REPEATS, MIN_SHARE_OF_SURER_RECORDS};
-use crate::model::log_summary::{Counts, Direction, Layer, LineKind};
+use super::{MIN_SHARE_OF_REPEATS, MIN_SHARE_OF_SURER_RECORDS};
+use crate::model::log_summary::{Counts, Direction, LineKind};
+
+/// How many records with a status an application usually adds to that of a failed request, at most.
+const MAX_ERROR_MESSAGES_PER_FAILURE: usize = 2;
 
 /// Removes the lines that an application writes for a request before it knows the status.
 pub(super) fn remove_starts(log: &mut LineGroups) {
@@ -23,22 +26,6 @@ pub(super) fn remove_starts(log: &mut LineGroups) {
     if has_end_for_each || has_steps {
         // A droplet that hangs has nothing else.
         log.retain(|group, lines| !is_start(*group, lines.counts));
-    }
-}
-
-/// Removes an application's lines if its log has the same requests in the format of an access log. A web
-/// server logs each request once, so its further formats belong to other sites.
-pub(super) fn remove_second_format(log: &mut LineGroups) {
-    let is_access =
-        |group: LineGroup| group.layer == Layer::Application && group.kind == LineKind::Access;
-    let is_other =
-        |group: LineGroup| group.layer == Layer::Application && group.kind != LineKind::Access;
-    let access = sum(log, |group, _| is_access(group));
-    let others = sum(log, |group, _| is_other(group));
-    let hides_failures = others.failed > access.failed * MAX_ERROR_MESSAGES_PER_FAILURE;
-    // A proxy answers some requests itself, so the application can have fewer.
-    if reaches(access.requests, MIN_SHARE_OF_REPEATS, others.requests) && !hides_failures {
-        remove_beside(log, is_other, is_access);
     }
 }
 

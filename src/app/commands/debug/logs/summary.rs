@@ -83,6 +83,7 @@ pub async fn run(
     } else {
         let text = format!("Only lines with {:?} are counted", query.grep);
         caveats.push(Caveat { level: Level::Info, text });
+        caveats.extend(Caveat::of_left_out(&summary));
     }
     caveats.extend(digest.notices.caveats());
     caveats.extend(Caveat::of_slowness(&summary));
