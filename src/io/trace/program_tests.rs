@@ -133,6 +133,14 @@ fn the_proxy_of_rails_counts_with_its_paths_and_its_static_files() {
 }
 
 #[test]
+fn one_call_for_each_request_does_not_replace_the_requests() {
+    let call = r#"{"time":"%t","method":"POST","url":"https://mail.example/send","status":%s}"#;
+    let visits = shop(1, 40);
+    let summary = summary_of(&log_of(&[(RAILS, &visits), (call, &visits)]));
+    assert_eq!((summary.total.requests, summary.droplets[0].p95_ms), (40, Some(12.0)));
+}
+
+#[test]
 fn a_shop_and_its_api_both_count() {
     let of_api = |count| visits(&mut Rng::with_seed(2), count, &["/api/stock"]);
     expect(&[(RAILS, &shop(1, 100)), (THRUSTER, &of_api(100))], "200 requests, 20 failed");

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::RequestFacts;
 use super::counted::DropletLog;
 use super::line::{LineFormat, RequestLine};
 use super::names::NameId;
@@ -11,6 +10,7 @@ use super::pairing::{
     Copies, MIN_LINES_IF_ALL_PAIR, find_copied_formats, find_copied_logs, is_most_of,
 };
 use super::tally::Field;
+use super::{Direction, RequestFacts};
 
 /// How many more failures a log needs to be preferred to a copy that has more requests.
 const MORE_FAILURES: usize = 10;
@@ -19,6 +19,8 @@ const MORE_FAILURES: usize = 10;
 struct Size {
     requests: usize,
     failures: usize,
+    /// Whether the lines may be calls, of which an application can make one for each request.
+    may_be_calls: bool,
 }
 
 type Sizes = BTreeMap<LineFormat, Size>;
@@ -81,8 +83,8 @@ fn remove(
             }
         }
         if !removed.is_empty() {
-            droplet.retain_requests(|record, request| {
-                !removed.contains(&format_of(record.name(Field::Log), request))
+            droplet.leave_out(|record, request| {
+                removed.contains(&format_of(record.name(Field::Log), request))
             });
         }
     }
@@ -101,6 +103,9 @@ fn knows_more(format: LineFormat, other: LineFormat, sizes: &Sizes) -> bool {
     if are_alike && own.failures.abs_diff(others.failures) >= MORE_FAILURES {
         return own.failures > others.failures;
     }
+    if is_most_of(fewer, more) && own.may_be_calls != others.may_be_calls {
+        return others.may_be_calls;
+    }
     if is_most_of(fewer, more) && format.has_target != other.has_target {
         return format.has_target;
     }
@@ -113,6 +118,7 @@ fn count_by_format(droplet: &DropletLog) -> Sizes {
         let size = sizes.entry(LineFormat::of(record.name(Field::Log), request)).or_default();
         size.requests += 1;
         size.failures += usize::from(request.outcome.is_bad());
+        size.may_be_calls |= !matches!(request.direction, Direction::Incoming);
     }
     sizes
 }

@@ -1,9 +1,7 @@
 //! Collects the requests that count. A request can be in several logs, and health checks are no
 //! visitors.
 
-use std::collections::HashSet;
 use std::ops::Range;
-use std::ptr;
 
 use super::choice::{Calls, LineGroup, LineGroups, choose_requests, count_doubtful};
 use super::copies::remove_copies;
@@ -24,8 +22,8 @@ pub(super) struct DropletLog<'a> {
     records: &'a [Record],
     /// The requests that count, with their records.
     requests: Vec<(&'a Record, RequestFacts)>,
-    /// The records that report a failure, whether they count or not.
-    failures: Vec<(&'a Record, RequestFacts)>,
+    /// The records that report a failure, but don't count as one.
+    left_out: Vec<(&'a Record, RequestFacts)>,
     /// The times in which the droplet has logged no request, although the others predict some.
     pub silences: Vec<Range<i64>>,
 }
@@ -44,15 +42,14 @@ impl<'a> DropletLog<'a> {
         self.requests().filter(|(_, request)| request.outcome.is_bad())
     }
 
-    /// Removes the failures that count from `failures`, and returns the others.
-    fn keep_left_out_failures(&mut self) -> Vec<RequestLine> {
-        if self.failures.is_empty() {
-            return Vec::new();
-        }
-        let counted: HashSet<_> =
-            self.counted_failures().map(|(record, _)| ptr::from_ref(record)).collect();
-        self.failures.retain(|(record, _)| !counted.contains(&ptr::from_ref(*record)));
-        self.failures.iter().map(|(record, request)| record.line(*request)).collect()
+    /// Stops counting these requests, and keeps their failures to account for them.
+    pub fn leave_out(&mut self, is_copy: impl Fn(&Record, RequestFacts) -> bool) {
+        let copies = self.requests.extract_if(.., |(record, request)| is_copy(record, *request));
+        self.left_out.extend(copies.filter(|(_, request)| request.reports_failure()));
+    }
+
+    fn left_out_lines(&self) -> Vec<RequestLine> {
+        self.left_out.iter().map(|(record, request)| record.line(*request)).collect()
     }
 
     pub fn errors(&self) -> impl Iterator<Item = &Record> {
@@ -71,7 +68,7 @@ impl<'a> DropletLog<'a> {
         self.silences.iter().any(|silence| silence.contains(&second))
     }
 
-    pub fn retain_requests(&mut self, counts: impl Fn(&Record, RequestFacts) -> bool) {
+    fn retain_requests(&mut self, counts: impl Fn(&Record, RequestFacts) -> bool) {
         self.requests.retain(|(record, request)| counts(record, *request));
     }
 }
@@ -181,32 +178,34 @@ fn collect_requests(tally: &Tally) -> (Vec<DropletLog<'_>>, usize) {
     let mut droplets = Vec::new();
     for (id, name, records) in tally.droplets() {
         let mut requests = Vec::with_capacity(records.len());
-        let mut failures = Vec::new();
+        let mut left_out = Vec::new();
         for record in records {
-            let Some(mut request) = record.request else { continue };
+            let Some(request) = record.request else { continue };
             let group = group_of(id, record, request);
-            let lines = chosen.get(&group);
-            let has_lost_status = lines.is_some_and(|lines| lines.counts.with_status == 0);
-            // In the format of a web server, a number that cannot be believed is a size.
-            let is_size = has_lost_status && request.kind == LineKind::Access;
-            if request.reports_failure() && !is_size && !group.is_check {
-                failures.push((record, request));
-            }
-            if has_lost_status {
-                request.outcome = Outcome::Unknown;
-            }
-            if lines.is_some() {
-                requests.push((record, request));
+            let is_failure_left_out = match chosen.get(&group) {
+                Some(lines) if lines.counts.with_status > 0 => {
+                    requests.push((record, request));
+                    false
+                }
+                Some(_) => {
+                    requests.push((record, RequestFacts { outcome: Outcome::Unknown, ..request }));
+                    // In the format of a web server, a number that cannot be believed is a size.
+                    request.reports_failure() && request.kind != LineKind::Access
+                }
+                None => request.reports_failure() && !group.is_check,
+            };
+            if is_failure_left_out {
+                left_out.push((record, request));
             }
         }
-        droplets.push(DropletLog { id, name, records, requests, failures, silences: Vec::new() });
+        droplets.push(DropletLog { id, name, records, requests, left_out, silences: Vec::new() });
     }
     (droplets, count_doubtful(&chosen))
 }
 
 /// Returns the fates of the failures that were left out, and counts those that turn out to be requests.
 fn account_for_failures(droplets: &mut [DropletLog]) -> Vec<Fate> {
-    let left_out: Vec<_> = droplets.iter_mut().map(DropletLog::keep_left_out_failures).collect();
+    let left_out: Vec<_> = droplets.iter().map(DropletLog::left_out_lines).collect();
     let requests = || droplets.iter().flat_map(DropletLog::requests).map(|(_, request)| request);
     let routes = SiteRoutes::find(left_out.iter().flatten(), requests());
     // A droplet that fails every request has no line that counts so far.
@@ -214,7 +213,7 @@ fn account_for_failures(droplets: &mut [DropletLog]) -> Vec<Fate> {
 
     let mut fates = Vec::new();
     for (droplet, left_out) in droplets.iter_mut().zip(left_out) {
-        let records = std::mem::take(&mut droplet.failures);
+        let records = std::mem::take(&mut droplet.left_out);
         if left_out.is_empty() {
             continue;
         }

@@ -15,7 +15,7 @@ pub struct RequestLine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LineFormat {
     pub(super) log: NameId,
-    shape: u8,
+    shape: u16,
     /// Whether the lines have a path, alone or in a whole URL.
     pub(super) has_target: bool,
     pub(super) has_status: bool,
@@ -55,9 +55,11 @@ impl PathHash {
         const FNV_PRIME: u32 = 0x0100_0193;
 
         let path = fold::bare_path(target);
-        let mut hash = Self { route: 1, digits: 1, is_static_file: fold::is_static_file(path) };
+        let mut hash = Self { route: 1, digits: 1, is_static_file: false };
+        let mut has_dot = false;
         let mut rest = path.as_bytes();
         while let [byte, after @ ..] = rest {
+            has_dot |= *byte == b'.';
             if let b'0'..=b'9' = byte {
                 hash.digits = hash.digits.wrapping_mul(11).wrapping_add(u16::from(*byte));
             } else {
@@ -65,6 +67,7 @@ impl PathHash {
             }
             rest = after;
         }
+        hash.is_static_file = has_dot && fold::is_static_file(path);
         hash
     }
 }

@@ -111,7 +111,7 @@ pub struct RequestFacts {
     /// Identifies the same request in another line.
     pub path: Option<PathHash>,
     /// A hash of the line's layout, which tells apart the programs that share a log.
-    pub shape: u8,
+    pub shape: u16,
 }
 
 impl RequestFacts {

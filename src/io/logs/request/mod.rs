@@ -82,7 +82,7 @@ pub(crate) struct Request<'a> {
     /// Whether more than a whole URL shows that the line is a call.
     is_surely_call: bool,
     /// A hash of the layout of the line.
-    shape: u8,
+    shape: u16,
     /// The layer that the format suggests. The name of a log can tell more.
     pub layer: Layer,
     /// The level that the line states, if it has been read.
@@ -189,7 +189,7 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
         status,
         duration_ms: DURATIONS.first(line).and_then(|(_, text)| parse_duration_ms(text)),
         has_custom_format,
-        shape: row.map_or(0, |row| row + 1),
+        shape: row.map_or(0, |row| u16::from(row) + 1),
         ..Request::default()
     })
 }
@@ -197,7 +197,7 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
 /// Returns the status 0 for a request that got no answer, with a row that no status has.
 fn find_no_answer(line: &str) -> Option<(u16, u8)> {
     let is_unanswered = line.contains(" - - ms") && NO_ANSWERS.find(line).next().is_some();
-    is_unanswered.then_some((0, u8::MAX - 1))
+    is_unanswered.then_some((0, u8::MAX))
 }
 
 /// Recognises a time in brackets with the fields of a request, in any order.

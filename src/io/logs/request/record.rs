@@ -204,7 +204,7 @@ impl Record<'_> {
                 self.has_level |= matches!(field, Field::Level);
                 let shape = &mut self.request.shape;
                 for byte in name.as_bytes() {
-                    *shape = shape.wrapping_mul(31).wrapping_add(*byte);
+                    *shape = shape.wrapping_mul(31).wrapping_add(u16::from(*byte));
                 }
             }
             _ => {}
