@@ -146,7 +146,7 @@ fn a_shop_and_its_api_both_count() {
     expect(&[(RAILS, &shop(1, 100)), (THRUSTER, &of_api(100))], "200 requests, 20 failed");
     // In a busy log, nearly every line has a partner by chance.
     let [pages, calls] = [shop(1, 420), of_api(480)].map(|visits| {
-        Vec::from_iter(visits.iter().map(|it| Visit { at_ms: it.at_ms / 10, ..*it }))
+        visits.iter().map(|it| Visit { at_ms: it.at_ms / 10, ..*it }).collect::<Vec<_>>()
     });
     expect(&[(RAILS, &pages), (THRUSTER, &calls)], "900 requests, 90 failed");
 

@@ -182,6 +182,7 @@ fn may_name_level(name: &str) -> bool {
 
 /// What the fields of a record have shown so far.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is read from the line on its own")]
 struct Record<'a> {
     request: Request<'a>,
     search: TargetSearch<'a>,

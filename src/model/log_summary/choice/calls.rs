@@ -12,7 +12,7 @@ const MAX_CALLS_PER_REQUEST: usize = 4;
 /// What the figures of a summary have left out as calls, and what they may wrongly include.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Calls {
-    /// The failures that don't count, because their lines look like calls.
+    /// The failures that don't count, because their lines look like calls. `left_out` finds them.
     pub failures_left_out: usize,
     /// The lines that count, although their log also has lines that are more surely requests.
     pub doubtful: usize,
