@@ -265,7 +265,7 @@ fn each_failure_in_any_mixture_is_counted_or_named() {
     let formats = [&servers[..], &HANDLERS, &others].concat();
 
     // `PROPTEST_CASES` tries further seeds.
-    for seed in 0..u64::from(ProptestConfig::default().cases / 32) {
+    for seed in 0..u64::from(ProptestConfig::default().cases / 16) {
         let mut rng = Rng::with_seed(seed);
         let mut programs = Vec::new();
         let mut failures = 0;
