@@ -4,7 +4,8 @@ use super::*;
 use crate::driving;
 use crate::driving::Drive;
 use crate::driving::Operate;
-use dropscale::scaling::Operation;
+use dropscale::cluster::WorkResult;
+use dropscale::scaling::{Operation, RollingTask};
 
 const TAGS: [&str; 2] = ["dropscale-rebooting", "dropscale-rolling"];
 
@@ -224,4 +225,35 @@ async fn recovery_tries_again_to_attach_a_droplet_that_is_on() {
     bench.world.with(World::clear_injection);
     bench.serve_for(MINUTE * 10).await;
     assert_eq!(bench.droplets(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_only_records_the_droplets_that_it_has_put_back() {
+    let cases: [(&[&str], &[&str], WorkResult); 3] = [
+        (&[], &["web001", "web002"], WorkResult::Done),
+        (&["web001"], &["web002"], WorkResult::Done),
+        (&["web001", "web002"], &["web001", "web002"], WorkResult::Refused),
+    ];
+    for (powered_off, recorded, result) in cases {
+        let bench = cluster(4, "");
+        let id_of = |name: &str| bench.by_hand(name, |_, id| DropletId(id));
+        let endless_command = RollingTask {
+            droplets: vec![id_of("web001"), id_of("web002")],
+            run: Arc::new(|_| Box::pin(std::future::pending())),
+        };
+        let roll = Box::pin(bench.run(Change::Roll(endless_command)));
+        tokio::time::timeout(MINUTE * 3, roll).await.unwrap_err();
+        for name in powered_off {
+            bench.by_hand(name, World::power_off);
+        }
+        sleep(MINUTE * 15).await;
+
+        assert!(bench.run(Change::Recover).await.outcome.unwrap().is_done());
+        let observation = bench.look().await;
+        let record = observation.work_records.last().unwrap();
+        let mut droplets = record.droplets.clone();
+        droplets.sort();
+        assert_eq!(droplets, recorded.iter().map(|name| id_of(name)).collect::<Vec<_>>());
+        assert_eq!((record.name.as_str(), record.end.unwrap().result), (recorded[0], result));
+    }
 }

@@ -163,7 +163,8 @@ pub fn ended_record(run: &Run, outcome: &Outcome, is_stopped: bool) -> Option<Wo
         Outcome::Failed(_) => WorkResult::Failed,
     };
     let end = Some(WorkEnd { at: run.cloud.clock().now(), result });
-    Some(WorkRecord { end, ..run.records.started_work.get()?.record.clone() })
+    let record = WorkRecord { end, ..run.records.started_work.get()?.record.clone() };
+    Some(run.progress.inspect(|state| state.limit_to_returned(record)))
 }
 
 /// Replaces the record of the operation's start with `ended`. Repeating that does no harm.
