@@ -32,9 +32,11 @@ pub(super) fn describe(running: &SeriesState, viewpoint: Viewpoint<'_>) -> Row {
         Row::titled(describe_pause(running), theme.capacity)
     };
 
+    // A recovery can precede a step of the series, but is not that step.
+    let is_recovery = running.running_step().is_some_and(|step| step.kind.is_recovery());
     if running.is_halting {
         row.add(Part::new(Priority::Key, Line::styled("stops after this step", theme.warning)));
-    } else if let Some(progress) = running.progress(context.now) {
+    } else if !is_recovery && let Some(progress) = running.progress(context.now) {
         row.add(Part::new(Priority::Key, label(progress.describe())));
     } else if let Some(step) = &step {
         row.add(Part::new(Priority::High, label(step.time_left(context))));
