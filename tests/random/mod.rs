@@ -5,6 +5,7 @@ pub mod actors;
 pub mod advice;
 mod agreement;
 mod broken_promises;
+mod excuses;
 mod faults;
 mod incidents;
 mod known_limits;

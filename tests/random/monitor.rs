@@ -28,7 +28,7 @@ pub struct Violation {
     /// The time since the start of the run.
     at: Duration,
     /// The request or the droplet.
-    subject: String,
+    pub subject: String,
     pub breach: Breach,
 }
 

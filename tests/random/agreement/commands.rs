@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
@@ -132,18 +132,23 @@ impl CiJob<'_> {
         clone: &Droplet,
         mishap: Option<Mishap>,
     ) {
-        let mut failing = None;
-        if mishap == Some(Mishap::BrokenDroplet) {
-            self.note_fault(clone);
-            failing = Some(clone.id);
-        }
-        let command = move |droplet: Droplet| {
-            sleep(COMMAND_TIME).map(move |()| Some(droplet.id) != failing).boxed()
+        let failing = (mishap == Some(Mishap::BrokenDroplet)).then_some(clone.id);
+        let failed_at = Arc::new(OnceLock::new());
+        let command = {
+            let failed_at = Arc::clone(&failed_at);
+            let clock = Arc::clone(self.stage.cloud.world().clock());
+            Arc::new(move |droplet: Droplet| {
+                let fails = Some(droplet.id) == failing;
+                if fails {
+                    failed_at.get_or_init(|| clock.now());
+                }
+                sleep(COMMAND_TIME).map(move |()| !fails).boxed()
+            })
         };
 
         let mut droplets: Vec<DropletId> = observation.serving().map(|it| it.droplet.id).collect();
         droplets.reverse();
-        let batch = |id: &DropletId| RollingTask { droplets: vec![*id], run: Arc::new(command) };
+        let batch = |id: &DropletId| RollingTask { droplets: vec![*id], run: command.clone() };
         let batches: Vec<RollingTask> = droplets.iter().map(batch).collect();
         let mut series = driving::commands(&batches);
         let mut controller = self.program.controller(self.stage);
@@ -153,6 +158,11 @@ impl CiJob<'_> {
             Box::pin(driver.run_series(&mut series, &|_| {})).await.ok();
         });
         self.in_sequence(Verb::Run, &droplets, roll).await;
+
+        if let Some(&at) = failed_at.get() {
+            let fault = Fault { droplet: clone.id.0, name: clone.name.clone(), at };
+            self.truth.borrow_mut().faults.push(fault);
+        }
     }
 
     async fn replace(&self, clone: &Droplet, mishap: Option<Mishap>) {

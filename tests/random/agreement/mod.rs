@@ -4,12 +4,14 @@
 //!
 //! `plan` draws a day, `run` lives through it with the programs in `machine` and `commands`, and `truth`
 //! keeps what has happened. `words` reads the outputs as a person would, and `present` and `past` hold
-//! them to each [`Law`]. `workers` has the days of queue workers, whose removals take hours.
+//! them to each [`Law`], apart from the `excuses`. `workers` has the days of queue workers, whose
+//! removals take hours.
 //!
 //! The days have releases and killed processes, but no faults of the API.
 
 mod breaches;
 mod commands;
+mod excuses;
 mod machine;
 mod past;
 mod plan;
@@ -23,8 +25,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use self::plan::Plan;
-use self::run::{Outputs, play};
+use self::run::Outputs;
 use self::truth::Truth;
+use super::excuses::Suite;
+use super::promises;
 use super::seeds::{chosen_seeds, try_seeds};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,12 +66,31 @@ fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
         breaches.extend(past::check(story, truth));
     }
     for violation in &outputs.violations {
-        breaches.push(Breach { law: Law::Promises, text: violation.to_string() });
+        let is_left_outside = violation.breach == promises::Breach::ForgottenDroplet
+            && truth.was_powered_off_outside(&violation.subject);
+        if !excuses::POWERED_OFF_OUTSIDE.covers(is_left_outside) {
+            breaches.push(Breach { law: Law::Promises, text: violation.to_string() });
+        }
     }
     breaches
 }
 
-fn describe_breaches(seed: u64, plan: &str, truth: &Truth, outputs: &Outputs) -> Option<String> {
+struct PlayedDay {
+    plan: Plan,
+    truth: Truth,
+    outputs: Outputs,
+}
+
+const SUITE: Suite<PlayedDay> = Suite { excuses: excuses::ALL, play, judge: describe_breaches };
+
+fn play(seed: u64) -> PlayedDay {
+    let plan = Plan::draw(seed);
+    let (truth, outputs) =
+        if plan.has_queue_workers { workers::play(seed) } else { run::play(&plan) };
+    PlayedDay { plan, truth, outputs }
+}
+
+fn describe_breaches(PlayedDay { plan, truth, outputs }: &PlayedDay) -> Option<String> {
     let breaches = check(truth, outputs);
     if breaches.is_empty() {
         return None;
@@ -77,12 +100,12 @@ fn describe_breaches(seed: u64, plan: &str, truth: &Truth, outputs: &Outputs) ->
     for breach in &breaches {
         *counts.entry(breach.law).or_default() += 1;
     }
-    let mut text = format!("seed {seed}: {counts:?}\n");
+    let mut text = format!("seed {}: {counts:?}\n", plan.day.seed);
     for Breach { law, text: breach } in &breaches {
         writeln!(text, "{law:?}: {breach}").unwrap();
     }
 
-    writeln!(text, "{plan}\n{:?}", truth.faults).unwrap();
+    writeln!(text, "{:?}\n{:?}\n{:?}", plan.errands, plan.keys, truth.faults).unwrap();
     for operation in &truth.operations {
         writeln!(text, "  {operation}").unwrap();
     }
@@ -96,9 +119,7 @@ fn describe_breaches(seed: u64, plan: &str, truth: &Truth, outputs: &Outputs) ->
 }
 
 fn try_seed(seed: u64) -> Option<String> {
-    let plan = Plan::draw(seed);
-    let (truth, outputs) = if plan.has_queue_workers { workers::play(seed) } else { play(&plan) };
-    describe_breaches(seed, &format!("{:?}\n{:?}", plan.errands, plan.keys), &truth, &outputs)
+    SUITE.try_seed(seed)
 }
 
 #[test]
@@ -120,6 +141,12 @@ mod nightly {
     fn many_seeds_of_agreement() {
         try_seeds(chosen_seeds(), try_seed, "many_seeds_of_agreement");
     }
+
+    #[test]
+    #[ignore = "takes a minute"]
+    fn each_excuse_of_agreement_is_needed() {
+        SUITE.assert_that_each_excuse_is_needed();
+    }
 }
 
 mod measurements {
@@ -133,6 +160,12 @@ mod measurements {
     use crate::driving::Drive;
     use crate::random::traffic::day::Day;
     use crate::random::traffic::run::{MINUTE, Stage, run_with};
+
+    #[test]
+    #[ignore = "only prints seeds"]
+    fn the_seeds_that_need_the_excuses_of_agreement() {
+        SUITE.print_seeds_that_need_excuses();
+    }
 
     fn day_of_eight() -> Day {
         Day { min: 2, request_limit_factor: 1, ..Plan::calm(8, 120).day }

@@ -7,18 +7,15 @@ use regex::Regex;
 
 use super::plan::BASTION;
 use super::run::Story;
-use super::truth::{Ending, Operation, Period, Truth};
+use super::truth::{Ending, HEALTH_DELAY, Operation, Period, Truth};
 use super::words::{Row, Verb, pattern};
-use super::{Breach, Law};
+use super::{Breach, Law, excuses};
 
 /// A row has whole seconds, and the simulator is only sampled.
 const PRECISION: Duration = Duration::from_secs(6);
 
 /// A process that only watches may note an operation this long after its end.
 const REFRESH_DELAY: Duration = Duration::from_secs(65);
-
-/// The load balancer's samples show a change within this time.
-const HEALTH_DELAY: Duration = Duration::from_secs(420);
 
 /// An addition or a removal has its result within this time, unless it waits for jobs.
 const LONGEST_SCALING: Duration = Duration::from_mins(20);
@@ -55,7 +52,9 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
     let mut rows_of = vec![Vec::<&Row>::new(); truth.operations.len()];
     for row in story.rows.iter().filter(|row| row.at >= truth.samples[0].at) {
         let quote = format!("{} {:?}", row.at.strftime("%T"), row.text);
-        if is_end_of_series(row, truth) {
+        if excuses::END_OF_SERIES.covers(is_end_of_series(row, truth))
+            || excuses::NO_CHANGE.covers(row.text.starts_with("no change: "))
+        {
             continue;
         }
         if IS_OUT.is_match(&row.text) {
@@ -66,7 +65,9 @@ pub fn check(story: &Story, truth: &Truth) -> Vec<Breach> {
         }
         let is_about_key =
             row.text.starts_with("A change was withdrawn") || row.text.contains(" confirmed again");
-        if is_about_key && let Some(own) = story.own {
+        if excuses::ROW_ABOUT_KEY.covers(is_about_key)
+            && let Some(own) = story.own
+        {
             if own.host != BASTION {
                 report(Law::TrueRow, format!("{quote} is about the keys of another interface"));
             }
@@ -136,7 +137,7 @@ fn needs_row(operation: &Operation, truth: &Truth) -> bool {
         return operation.ending == Some(Ending::Done);
     }
     let has_changed = |id: &u64| truth.has_happened(verb, *id, &operation.period());
-    operation.ending.is_some() && operation.droplets.keys().any(has_changed)
+    operation.droplets.keys().any(has_changed)
 }
 
 /// Returns the operations that a row is about, by their indices: the nearest one for each droplet.
@@ -212,16 +213,14 @@ fn check_row(
         }
         _ => {}
     }
-    // The result of a release counts responses, which reads like a position.
-    if operation.verb == Some(Verb::Release) {
+    if excuses::RESULT_OF_RELEASE.covers(operation.verb == Some(Verb::Release)) {
         return Ok(());
     }
     if row.claim.position.is_some_and(|position| Some(position) != truth.position(operation)) {
         return Err((Law::TrueRow, "has the wrong position for"));
     }
-    // The reason in the history file has the counts of the decision, which only counts serving droplets.
     if let Some((from, to)) = row.claim.counts
-        && !row.text.contains(&format!("→ {to}: "))
+        && !excuses::COUNTS_OF_DECISION.covers(row.text.contains(&format!("→ {to}: ")))
         && from.abs_diff(to) != operation.droplets.len()
     {
         return Err((Law::TrueRow, "has the wrong number of droplets for"));
@@ -235,7 +234,7 @@ fn check_row(
 /// Checks that a row has the time of the start, and the tense of the end of the day.
 fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
     let Some(verb) = operation.verb else { return Ok(()) };
-    if row.at > operation.under_way_at + PRECISION && !operation.droplets.is_empty() {
+    if row.at > operation.under_way_at + PRECISION {
         return Err((Law::TrueRow, "is later than the start of"));
     }
 
@@ -250,59 +249,64 @@ fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Pro
     let has_long_ended = !long_ago.is_empty()
         && operation.ending == Some(Ending::Done)
         && operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &long_ago));
-    // A process that is killed cannot write a result, and neither can an addition whose clone is removed.
-    let is_cut_short = truth.operations.iter().any(|other| {
-        let takes_clone = other.verb == Some(Verb::Remove) || other.is_release_step;
-        let is_early = other.started_at < operation.started_at + LONGEST_SCALING;
-        (other.ending == Some(Ending::Killed) || (verb == Verb::Add && takes_clone && is_early))
-            && other.droplets.keys().any(|id| operation.droplets.contains_key(id))
-    });
-    if IS_OPEN.is_match(words) && has_long_ended && !is_cut_short {
+    if IS_OPEN.is_match(words) && has_long_ended {
         return Err((Law::SameRow, "lacks the result of"));
     }
     Ok(())
 }
 
 fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
-    let Some(verb) = operation.verb else { return Ok(()) };
+    let Some(verb) = operation.verb else { return check_return(row, operation, truth) };
     let period = operation.period();
     if operation.given_up_at.is_some() {
         return if row.is_failure { Ok(()) } else { Err((Law::SameRow, "lacks the failure of")) };
     }
     let is_harmed = truth.is_harmed(operation);
-    // A command or a take-out leaves no trace in the simulator if its droplet was outside already.
     let was_outside = |id: &u64| {
         let mut states = truth.during(&period).iter().filter_map(|sample| sample.droplets.get(id));
-        matches!(verb, Verb::Run | Verb::TakeOut) && states.all(|droplet| !droplet.is_attached)
+        excuses::TAKE_OUT_OUTSIDE.covers(verb == Verb::TakeOut)
+            && states.all(|droplet| !droplet.is_attached)
     };
     let has_worked = operation
         .droplets
         .keys()
         .all(|id| truth.has_happened(verb, *id, &period) || was_outside(id));
-    // A queue worker is deleted after its operation, and the row's tense says whether that has happened.
-    let has_worked = has_worked || (verb == Verb::Remove && truth.has_queue_workers);
+    let has_worked = has_worked
+        || excuses::WORKER_STILL_FINISHING.covers(verb == Verb::Remove && truth.has_queue_workers);
 
     // Only the check of the droplet follows these steps, and nobody has to wait for it.
     let is_single_step = matches!(verb, Verb::PutBack | Verb::TakeOut);
     let is_undone = verb == Verb::PutBack
         && operation.droplets.keys().any(|id| truth.has_happened(Verb::TakeOut, *id, &period));
     let is_done = operation.ending == Some(Ending::Done);
-    if row.is_failure && (is_done || (is_single_step && has_worked && !is_harmed && !is_undone)) {
+    if row.is_failure
+        && (is_done || (is_single_step && has_worked && !excuses::UNDONE_RETURN.covers(is_undone)))
+    {
         return Err((Law::TrueRow, "calls a success a failure:"));
     }
     let is_called_failed = row.is_failure || HAS_FAILED.is_match(&row.text);
-    // The row of an interrupted removal has the result of the recovery that has finished it.
     let until_end = operation.started_at..=truth.end_of_day();
     let is_finished = verb == Verb::Remove
         && operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &until_end));
-    if operation.ending == Some(Ending::Failed) && is_harmed && !is_called_failed && !is_finished {
+    if operation.ending == Some(Ending::Failed)
+        && !is_called_failed
+        && !excuses::INTERRUPTION.covers(!is_harmed)
+        && !excuses::FINISHED_REMOVAL.covers(is_finished)
+    {
         return Err((Law::SameRow, "lacks the failure of"));
     }
-    // The samples can miss a droplet that was only out for a moment.
-    let moment = operation.started_at - PRECISION..=operation.started_at + PRECISION;
-    let is_brief = is_single_step && truth.is_overtaken(operation, &moment);
-    if is_done && !has_worked && !is_harmed && !is_brief {
+    if is_done && !has_worked {
         return Err((Law::TrueRow, "reports what the simulator has not seen:"));
+    }
+    Ok(())
+}
+
+/// Checks that the row of a recovery only says that it has put a droplet back if it has.
+fn check_return(row: &Row, recovery: &Operation, truth: &Truth) -> Result<(), Problem> {
+    let was_attached =
+        |name: &String| truth.states(name, &recovery.period()).iter().any(|it| it.is_attached);
+    if row.text.starts_with("Put ") && !row.claim.names.iter().all(was_attached) {
+        return Err((Law::TrueRow, "reports a return that has not happened in"));
     }
     Ok(())
 }
@@ -310,11 +314,11 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
 /// Checks a row that belongs to no operation.
 fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
     let claim = &row.claim;
-    if IS_REFUSAL.is_match(&row.text) || claim.names.iter().any(|it| truth.has_fault(it, row.at)) {
-        return Ok(());
-    }
-    // The day can end while an operation still takes the lock.
-    if row.text.contains("unfinished: lock") && row.at + PRECISION >= truth.end_of_day() {
+    let is_about_failure =
+        claim.verb.is_none() && claim.names.iter().any(|name| truth.has_fault(name, row.at));
+    if excuses::REFUSAL.covers(IS_REFUSAL.is_match(&row.text))
+        || excuses::ROW_ABOUT_FAILURE.covers(is_about_failure)
+    {
         return Ok(());
     }
     if let Some((from, to)) = claim.counts {
@@ -329,7 +333,8 @@ fn check_other_row(row: &Row, truth: &Truth) -> Result<(), Problem> {
         return Err((Law::OneRow, "is a detail of an operation's row"));
     }
     let is_of_version = row.text.contains(" another version ") || row.text.contains("is blocked");
-    let is_of_release = (claim.names == ["web-base"] || is_of_version)
+    let is_of_release = (excuses::BASE_DROPLET_OF_RELEASE.covers(claim.names == ["web-base"])
+        || excuses::VERSIONS_OF_RELEASE.covers(is_of_version))
         && truth.release_period().is_some_and(|release| *release.start() <= row.at + PRECISION);
     if !claim.names.is_empty() && !is_of_release {
         return Err((Law::TrueRow, "is about a droplet to which nothing else has happened"));

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::plan::CI;
 use super::run::{Glance, Outputs};
-use super::truth::{Operation, Period, Truth, overlaps};
+use super::truth::{Operation, Period, TIME_TO_FAIL, Truth, overlaps};
 use super::words::{self, Claim, Verb, names};
-use super::{Breach, Law};
+use super::{Breach, Law, excuses};
 use crate::random::traffic::run::MINUTE;
 
 /// How long an operation may take to write its tags, and a refresh to read them.
@@ -35,10 +35,7 @@ pub fn check(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
         };
 
         for operation in truth.operations.iter().filter(|it| covers(it, &known_period(glance))) {
-            // The headline of a release is about the release as a whole, which `rollouts` checks.
-            let is_of_release = operation.verb.is_none_or(|verb| verb == Verb::Release)
-                && truth.release_period().is_some_and(|it| it.contains(&operation.started_at));
-            if is_of_release || has_lost_its_droplets(operation, glance, truth) {
+            if has_lost_its_droplets(operation, glance, truth) {
                 continue;
             }
             if let Err(lack) = check_headline(glance, operation, truth) {
@@ -80,7 +77,10 @@ fn has_lost_its_droplets(operation: &Operation, glance: &Glance, truth: &Truth) 
         let mut others = truth.operations.iter().filter(is_of_droplet);
         operation.verb.is_none() && others.any(|it| it.verb == Some(Verb::TakeOut))
     };
-    let is_lost = |id: &u64| truth.has_happened(Verb::Remove, *id, &period) || is_taken_out(id);
+    let is_lost = |id: &u64| {
+        excuses::DELETED_MEANWHILE.covers(truth.has_happened(Verb::Remove, *id, &period))
+            || excuses::TAKEN_OUT_OF_RECOVERY.covers(is_taken_out(id))
+    };
     truth.is_overtaken(operation, &period) && operation.droplets.keys().all(is_lost)
 }
 
@@ -99,14 +99,9 @@ fn check_headline(
     let is_own = glance.process == operation.process;
     let aspects = |claim: Claim| {
         let is_sequence = sequence.is_some_and(|sequence| claim.verb == Some(sequence.verb));
-        let is_replacement = is_sequence && claim.verb == Some(Verb::Replace);
-        // A recovery names the clones that it has yet to finish.
-        let may_name_some =
-            claim.is_shortened || (operation.verb.is_none() && !claim.names.is_empty());
         let has_names = operation.droplets.values().all(|name| claim.names.contains(name))
-            || (may_name_some && claim.names.iter().all(|name| operation.has_droplet(name)))
-            || claim.count == Some(operation.droplets.len())
-            || (is_replacement && !claim.names.is_empty());
+            || (excuses::SHORTENED_NAMES.covers(claim.is_shortened)
+                && claim.names.iter().all(|name| operation.has_droplet(name)));
         [
             ("machine", is_own || claim.host == Some(operation.process.host)),
             ("verb", operation.verb.is_none() || claim.verb == operation.verb || is_sequence),
@@ -126,21 +121,17 @@ fn find_idle_status<'a>(
     operation: &Operation,
     truth: &Truth,
 ) -> Option<&'a (String, String)> {
-    // A recovery tends to each of its droplets only for a part of its time.
-    let verb = operation.verb?;
-    // A person can take a droplet out while a command waits for its check.
-    if truth.is_overtaken(operation, &(operation.started_at..=glance.at)) {
+    let is_overtaken = truth.is_overtaken(operation, &(operation.started_at..=glance.at));
+    if excuses::STATUS_AFTER_LATER_OPERATION.covers(is_overtaken) {
         return None;
     }
     glance.statuses.iter().find(|(name, status)| {
         // `status` has a further column for the health, which is judged by the law of planned work.
         let word = status.split(' ').next().unwrap();
-        let has_failed = word == "unhealthy" && truth.has_fault(name, glance.at);
-        let is_result = word == "detached" && verb == Verb::TakeOut;
         let is_out = truth.states(name, &known_period(glance)).iter().all(|it| !it.is_attached);
         let is_idle =
             IDLE_STATUSES.contains(&word) || (is_out && ["healthy", "active"].contains(&word));
-        operation.has_droplet(name) && is_idle && !has_failed && !is_result
+        operation.has_droplet(name) && is_idle
     })
 }
 
@@ -162,11 +153,12 @@ fn find_invented_work<'a>(glance: &'a Glance, truth: &Truth) -> Option<&'a str> 
         let is_sequence = truth.sequences.iter().any(|it| {
             it.process.host == host && it.verb.covers(verb) && overlaps(&it.period, &period)
         });
-        // A killed process looks like a slow one until its lock and its reservation expire.
         let was_killed =
             host == CI && truth.kills.iter().any(|at| overlaps(&(*at..=*at + AFTER_KILL), &period));
         let is_continued = verb == Verb::Add && awaits_own_recovery(host, glance, truth);
-        !is_operation && !is_sequence && !was_killed && !is_continued
+        let is_excused = excuses::WORK_OF_KILLED_PROCESS.covers(was_killed)
+            || excuses::ADDITION_BEFORE_OWN_RECOVERY.covers(is_continued);
+        !is_operation && !is_sequence && !is_excused
     })
 }
 
@@ -195,7 +187,7 @@ fn check_alerts(truth: &Truth, outputs: &Outputs) -> Vec<Breach> {
 
     let Some(end_of_day) = outputs.glances.last().map(|glance| glance.at) else { return breaches };
     for fault in truth.faults.iter().filter(|fault| fault.at + LONGEST_SILENCE < end_of_day) {
-        let samples = truth.during(&(fault.at + MINUTE * 2..=fault.at + LONGEST_SILENCE));
+        let samples = truth.during(&(fault.at + TIME_TO_FAIL..=fault.at + LONGEST_SILENCE));
         let has_lasted = samples.iter().all(|sample| {
             sample.droplets.get(&fault.droplet).is_some_and(|it| it.is_attached && !it.is_serving)
         });

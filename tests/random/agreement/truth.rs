@@ -14,6 +14,12 @@ use super::words::Verb;
 /// How often the simulator's droplets are noted.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The load balancer's samples show a change within this time.
+pub const HEALTH_DELAY: Duration = Duration::from_mins(7);
+
+/// The load balancer's own checks notice a failure within this time.
+pub const TIME_TO_FAIL: Duration = Duration::from_mins(2);
+
 pub type Period = RangeInclusive<Timestamp>;
 
 pub fn overlaps(left: &Period, right: &Period) -> bool {
@@ -183,21 +189,45 @@ impl Truth {
         all.filter(|droplet| droplet.name == name).collect()
     }
 
-    /// Returns true if the day has harmed a droplet of this name, at any time before.
+    /// Returns true if a droplet of this name has failed, and no output can know yet that this is over.
     pub fn has_fault(&self, name: &str, at: Timestamp) -> bool {
-        self.faults.iter().any(|fault| fault.name == name && fault.at <= at)
+        self.faults.iter().any(|fault| fault.name == name && self.period_of(fault).contains(&at))
     }
 
-    /// Ends the operations of a killed process. Their droplets count as harmed from then on.
+    /// Returns true if one of the operation's droplets has a fault while the operation runs.
+    pub fn is_harmed(&self, operation: &Operation) -> bool {
+        self.faults.iter().any(|fault| {
+            operation.droplets.contains_key(&fault.droplet)
+                && overlaps(&self.period_of(fault), &operation.period())
+        })
+    }
+
+    /// Returns true if a person has powered this droplet off while it was outside the load balancer,
+    /// and it has not been back since.
+    pub fn was_powered_off_outside(&self, name: &str) -> bool {
+        self.faults.iter().filter(|fault| fault.name == name).any(|fault| {
+            let is_off = self.states(name, &(fault.at..=fault.at)).iter().any(|it| it.is_off);
+            let since = self.states(name, &(fault.at..=self.end_of_day()));
+            is_off && since.iter().all(|droplet| !droplet.is_attached)
+        })
+    }
+
+    /// Returns the time from a fault until the API shows that its droplet serves again or is gone.
+    fn period_of(&self, fault: &Fault) -> Period {
+        let is_over = |sample: &&Sample| {
+            sample.droplets.get(&fault.droplet).is_none_or(|droplet| droplet.is_serving)
+        };
+        let later = self.during(&(fault.at + TIME_TO_FAIL..=self.end_of_day()));
+        let ended_at = later.iter().find(is_over).map_or(self.end_of_day(), |sample| sample.at);
+        fault.at..=ended_at + HEALTH_DELAY
+    }
+
     pub fn end_killed_operations(&mut self) {
         for operation in self.operations.iter_mut().filter(|it| it.ending.is_none()) {
             let kill = self.kills.iter().find(|at| **at >= operation.started_at);
             let Some(&at) = kill.filter(|_| operation.process.host == CI) else { continue };
             operation.ended_at = at;
             operation.ending = Some(Ending::Killed);
-            for (&droplet, name) in &operation.droplets {
-                self.faults.push(Fault { droplet, name: name.clone(), at });
-            }
         }
     }
 
@@ -230,12 +260,6 @@ impl Truth {
                     addition.droplets.keys().filter_map(deletes).max();
             }
         }
-    }
-
-    /// Returns true if the day has harmed one of the operation's droplets by its end.
-    pub fn is_harmed(&self, operation: &Operation) -> bool {
-        let mut faults = self.faults.iter().filter(|fault| fault.at <= operation.ended_at);
-        faults.any(|fault| operation.droplets.contains_key(&fault.droplet))
     }
 
     /// Returns true if another operation has started on one of these droplets within a period.

@@ -43,7 +43,6 @@ static VERBS: LazyLock<Vec<Regex>> =
 static NAME: LazyLock<Regex> = LazyLock::new(|| pattern("web(?:[0-9]{3}|-base)"));
 static POSITION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b([0-9]+) of ([0-9]+)\b"));
 static COUNTS: LazyLock<Regex> = LazyLock::new(|| pattern("([0-9]+) → ([0-9]+)"));
-static SEVERAL: LazyLock<Regex> = LazyLock::new(|| pattern("([0-9]+) (?:droplets|clones)"));
 static NEXT_MACHINE: LazyLock<Regex> =
     LazyLock::new(|| pattern(&format!("  (?:{CI}|{BASTION}|{SERVER}) ")));
 /// The start of the finer steps in a headline, which have verbs of their own.
@@ -88,8 +87,6 @@ pub struct Claim {
     pub names: Vec<String>,
     /// Whether the middle of a list of names is left out.
     pub is_shortened: bool,
-    /// The number of droplets, where their names have no room.
-    pub count: Option<usize>,
     /// The numbers of droplets before and after.
     pub counts: Option<(usize, usize)>,
     pub host: Option<&'static str>,
@@ -114,7 +111,6 @@ impl Claim {
             verb: direction.or(Verb::find(deed)).or(Verb::find(statement)),
             names: names(subject),
             is_shortened: text.contains(" … web"),
-            count: SEVERAL.captures(text).map(|found| found[1].parse().unwrap()),
             counts,
             host: hosts.into_iter().find(|host| text.contains(host)),
             position: pair(&POSITION),
@@ -169,10 +165,6 @@ pub fn event_rows(screen: &str, now: Timestamp) -> Vec<Row> {
         // The title of an incident only sums up the operations below it.
         if INCIDENT.is_match(&row.text) {
             row.claim.verb = None;
-        }
-        // What keeps autoscaling from acting is no operation, whichever droplets it names.
-        if row.text.starts_with("no change: ") {
-            continue;
         }
         rows.push(row);
     }

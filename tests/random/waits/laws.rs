@@ -1,13 +1,13 @@
-//! The laws of waiting. They hold apart from the time for which the API keeps a change back.
+//! The laws of waiting. `excuses` has their exceptions, such as the time for which the API keeps a
+//! change back.
 //!
 //! 1. `up`, `attach`, `power-on` and `reboot` only succeed if the droplet exists, and has passed a
 //!    check since the change. If they cannot get a result, they succeed and say so.
 //! 2. While the API answers, no wait lasts over two minutes after the deletion of its droplet.
-//! 3. A change that may go first is not refused, and has the lock within 30 seconds, plus the rest
-//!    of a hook, a removal or the second law.
-//! 4. `attach` and `power-on` delay a booted clone by at most 90 seconds, plus its hooks. With late
-//!    reads, a deleted clone also holds up the others of its addition, until the second law ends
-//!    that.
+//! 3. A change that may go first is not refused, and has the lock within 30 seconds.
+//! 4. `attach` and `power-on` delay a booted clone by at most 90 seconds.
+//!
+//! These days have no hooks, for which the last two laws would have to allow.
 //!
 //! Times are the simulator's, in milliseconds since 1970.
 
@@ -18,6 +18,7 @@ use std::time::Duration;
 use dropscale::scaling::Outcome;
 
 use super::day::{Day, Wish};
+use super::excuses;
 
 const SECOND_MS: i64 = 1_000;
 const LONGEST_WAIT_AFTER_DELETION_MS: i64 = 120 * SECOND_MS;
@@ -31,6 +32,7 @@ pub fn ms(duration: Duration) -> i64 {
 /// What has happened to one droplet.
 #[derive(Debug, Clone, Default)]
 pub struct Life {
+    pub name: String,
     /// Whether it was created during the day.
     pub is_new: bool,
     pub booted_at_ms: Option<i64>,
@@ -64,15 +66,21 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// Returns for how much of a period the API has kept back a write, or a clone was being removed.
-    fn excused_ms(&self, day: &Day, period: RangeInclusive<i64>) -> i64 {
-        let is_excused = |second_ms: &i64| {
-            let is_late = |at_ms: &i64| (*at_ms..at_ms + ms(day.read_lag)).contains(second_ms);
-            let is_now = |at_ms: &i64| (*at_ms..at_ms + SECOND_MS).contains(second_ms);
-            self.writes_at_ms.iter().any(is_late) || self.removals_at_ms.iter().any(is_now)
-        };
-        period.step_by(1_000).filter(is_excused).map(|_| SECOND_MS).sum()
+    /// Returns true if the API keeps a write back in this second.
+    fn is_write_late(&self, day: &Day, second_ms: i64) -> bool {
+        self.writes_at_ms
+            .iter()
+            .any(|at_ms| (*at_ms..at_ms + ms(day.read_lag)).contains(&second_ms))
     }
+
+    fn is_removing(&self, second_ms: i64) -> bool {
+        self.removals_at_ms.iter().any(|at_ms| (*at_ms..at_ms + SECOND_MS).contains(&second_ms))
+    }
+}
+
+/// Returns how much of a period is excused, in whole seconds.
+fn excused_ms(period: RangeInclusive<i64>, is_excused: impl Fn(i64) -> bool) -> i64 {
+    period.step_by(1_000).filter(|second_ms| is_excused(*second_ms)).map(|_| SECOND_MS).sum()
 }
 
 pub type Law = fn(&Day, &Facts) -> Result<(), String>;
@@ -93,8 +101,7 @@ fn success_needs_a_new_check(day: &Day, facts: &Facts) -> Result<(), String> {
     }
 
     let life = &facts.lives[&facts.subject.ok_or("no droplet was changed")?];
-    // No program can know of a deletion that the API does not show yet.
-    if life.existed_until_ms + SECOND_MS + ms(day.read_lag) < facts.ended_at_ms {
+    if life.existed_until_ms + SECOND_MS < facts.ended_at_ms {
         return Err(format!("law 1: \"{text}\", but the droplet is deleted"));
     }
     let since_change = facts.left_at_ms.max(facts.asked_at_ms)..=facts.ended_at_ms;
@@ -107,14 +114,24 @@ fn success_needs_a_new_check(day: &Day, facts: &Facts) -> Result<(), String> {
 fn no_wait_outlasts_its_droplet(day: &Day, facts: &Facts) -> Result<(), String> {
     let Some(id) = facts.deleted else { return Ok(()) };
     let life = &facts.lives[&id];
+    let has_late_reads = !day.read_lag.is_zero();
+
     let mut awaited_until_ms = life.awaited_until_ms;
     if facts.subject == Some(id) {
-        // After its wait, the operation has to see its second lock before it can clean up and end.
-        awaited_until_ms = awaited_until_ms.max(facts.ended_at_ms - ms(day.read_lag));
+        let mut ended_at_ms = facts.ended_at_ms;
+        if excuses::SECOND_LOCK.covers(has_late_reads) {
+            ended_at_ms -= ms(day.read_lag);
+        }
+        awaited_until_ms = awaited_until_ms.max(ended_at_ms);
+    }
+
+    let mut allowed_ms = LONGEST_WAIT_AFTER_DELETION_MS;
+    if excuses::WAIT_UNTIL_DELETION_SHOWS.covers(has_late_reads) {
+        allowed_ms += ms(day.read_lag);
     }
 
     let waited_ms = awaited_until_ms - life.existed_until_ms;
-    if waited_ms > LONGEST_WAIT_AFTER_DELETION_MS + ms(day.read_lag) {
+    if waited_ms > allowed_ms {
         return Err(format!("law 2: the wait went on for {waited_ms} ms after the deletion"));
     }
     Ok(())
@@ -128,10 +145,14 @@ fn an_urgent_change_goes_first(day: &Day, facts: &Facts) -> Result<(), String> {
         return Err(format!("law 3: the change was not made: {:?}", facts.outcome));
     };
 
+    let is_excused = |second_ms| {
+        excuses::LOCK_AFTER_LATE_WRITE.covers(facts.is_write_late(day, second_ms))
+            || excuses::LOCK_AFTER_REMOVAL.covers(facts.is_removing(second_ms))
+    };
     let mut allowed_ms =
-        LONGEST_WAIT_FOR_LOCK_MS + facts.excused_ms(day, facts.asked_at_ms..=locked_at_ms);
+        LONGEST_WAIT_FOR_LOCK_MS + excused_ms(facts.asked_at_ms..=locked_at_ms, is_excused);
     if let Some(id) = facts.deleted
-        && facts.lives[&id].existed_until_ms <= locked_at_ms
+        && excuses::LOCK_AFTER_DELETION.covers(facts.lives[&id].existed_until_ms <= locked_at_ms)
     {
         allowed_ms += LONGEST_WAIT_AFTER_DELETION_MS;
     }
@@ -147,21 +168,14 @@ fn a_return_delays_no_clone(day: &Day, facts: &Facts) -> Result<(), String> {
     if !matches!(day.wish, Wish::Attach | Wish::PowerOn) {
         return Ok(());
     }
+    let is_excused =
+        |second_ms| excuses::CLONE_AFTER_LATE_WRITE.covers(facts.is_write_late(day, second_ms));
     for (id, life) in facts.lives.iter().filter(|(_, life)| life.is_new) {
         let Some(booted_at_ms) = life.booted_at_ms else { continue };
         let joined_at_ms = life.attached_at_ms.unwrap_or(life.existed_until_ms);
         let delay_ms = joined_at_ms - booted_at_ms;
-        let mut allowed_ms =
-            LONGEST_DELAY_OF_CLONE_MS + facts.excused_ms(day, booted_at_ms..=joined_at_ms);
-        // A list that lacks a deleted clone looks late, so its addition waits, with or without a return.
-        if let Some(deleted) = facts.deleted.map(|id| &facts.lives[&id])
-            && deleted.is_new
-            && !day.read_lag.is_zero()
-            && (booted_at_ms..=joined_at_ms).contains(&deleted.existed_until_ms)
-        {
-            allowed_ms += LONGEST_WAIT_AFTER_DELETION_MS;
-        }
-
+        let allowed_ms =
+            LONGEST_DELAY_OF_CLONE_MS + excused_ms(booted_at_ms..=joined_at_ms, is_excused);
         if delay_ms > allowed_ms {
             return Err(format!("law 4: droplet {id} joined {delay_ms} ms after its boot"));
         }

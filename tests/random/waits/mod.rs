@@ -3,11 +3,13 @@
 
 mod day;
 mod emergencies;
+mod excuses;
 mod laws;
 mod run;
 
 use self::day::{Day, Fate, Wish};
 use self::laws::{Facts, LAWS};
+use super::excuses::Suite;
 use super::monitor::Violation;
 use super::seeds::{chosen_seeds, try_seeds};
 
@@ -16,23 +18,36 @@ fn in_virtual_time<T>(day: impl Future<Output = T>) -> T {
     runtime.enable_time().start_paused(true).build().unwrap().block_on(day)
 }
 
-fn play(day: &Day) -> (Facts, Vec<Violation>) {
-    in_virtual_time(Box::pin(run::play(day)))
+struct PlayedDay {
+    day: Day,
+    facts: Facts,
+    violations: Vec<Violation>,
 }
 
-fn try_seed(seed: u64) -> Option<String> {
-    let day = Day::draw(seed);
-    let (facts, violations) = play(&day);
+const SUITE: Suite<PlayedDay> = Suite { excuses: excuses::ALL, play, judge: describe_faults };
 
-    let mut faults: Vec<String> = LAWS.iter().filter_map(|law| law(&day, &facts).err()).collect();
-    faults.extend(violations.iter().map(ToString::to_string));
+fn play(seed: u64) -> PlayedDay {
+    let day = Day::draw(seed);
+    let (facts, violations) = in_virtual_time(Box::pin(run::play(&day)));
+    PlayedDay { day, facts, violations }
+}
+
+fn describe_faults(PlayedDay { day, facts, violations }: &PlayedDay) -> Option<String> {
+    let mut faults: Vec<String> = LAWS.iter().filter_map(|law| law(day, facts).err()).collect();
+    for violation in violations {
+        let is_of_subject =
+            facts.subject.is_some_and(|id| facts.lives[&id].name == violation.subject);
+        if !excuses::DROPLET_THAT_STAYS_OFF.covers(day.fate == Fate::StaysOff && is_of_subject) {
+            faults.push(violation.to_string());
+        }
+    }
     // A command that always fails would keep the first law.
     let has_failed = facts.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
     let is_subject_deleted = facts.deleted.is_some() && facts.deleted == facts.subject;
     if day.fate == Fate::Works && !is_subject_deleted && has_failed {
         faults.push("the command has failed without a reason".to_owned());
     }
-    if facts.outcome.is_none() && facts.deleted.is_none() {
+    if facts.outcome.is_none() && !excuses::RELEASE_WITHOUT_CANARY.covers(facts.deleted.is_some()) {
         faults.push("the release cannot be rolled back".to_owned());
     }
 
@@ -40,6 +55,10 @@ fn try_seed(seed: u64) -> Option<String> {
         return None;
     }
     Some(format!("seed {}: {}\n  {:?}\n  {day:?}", day.seed, faults.join("; "), facts.outcome))
+}
+
+fn try_seed(seed: u64) -> Option<String> {
+    SUITE.try_seed(seed)
 }
 
 #[test]
@@ -70,7 +89,7 @@ fn each_law_of_waiting_can_fail() {
         day.wish == Wish::Attach && day.has_rush && is_calm
     };
     let day = (0..1000).map(Day::draw).find(is_plain).unwrap();
-    let (facts, _) = play(&day);
+    let facts = play(day.seed).facts;
     let subject = facts.subject.unwrap();
     let clone = *facts.lives.keys().last().unwrap();
 
@@ -100,6 +119,12 @@ fn each_law_of_waiting_can_fail() {
     assert_eq!(broken_laws(&delay_clone), [4]);
 }
 
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn each_excuse_of_waits_is_needed() {
+    SUITE.assert_that_each_excuse_is_needed();
+}
+
 mod nightly {
     use super::*;
 
@@ -107,5 +132,13 @@ mod nightly {
     #[ignore = "takes many minutes"]
     fn many_seeds_of_waits() {
         try_seeds(chosen_seeds(), try_seed, "many_seeds_of_waits");
+    }
+}
+
+mod measurements {
+    #[test]
+    #[ignore = "only prints seeds"]
+    fn the_seeds_that_need_the_excuses_of_waits() {
+        super::SUITE.print_seeds_that_need_excuses();
     }
 }

@@ -77,10 +77,6 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     facts.outcome = command.outcome;
     bench.world.with(|world| {
         note_requests(world.log(), &mut facts);
-        // The person has powered this droplet off, and knows that it stays so.
-        if day.fate == Fate::StaysOff {
-            world.delete_by_hand(subject);
-        }
         (facts, monitor.lock().unwrap().finish(world))
     })
 }
@@ -199,7 +195,11 @@ fn note_lives(world: &World, facts: &mut Facts) {
     let members = &world.balancers().last().unwrap().members;
     for droplet in world.droplets() {
         let is_new = has_operation(droplet);
-        let life = facts.lives.entry(droplet.id).or_insert(Life { is_new, ..Life::default() });
+        let life = facts.lives.entry(droplet.id).or_insert_with(|| Life {
+            name: droplet.name.clone(),
+            is_new,
+            ..Life::default()
+        });
         life.existed_until_ms = now_ms;
         if droplet.state == State::Active {
             life.booted_at_ms.get_or_insert(now_ms);

@@ -19,7 +19,7 @@ use futures::FutureExt;
 use tokio::time::{sleep, timeout};
 
 use super::day::{Day, Emergency, Work, Worker};
-use super::law::{Excuse, Facts};
+use super::law::{Facts, Obstacles};
 use crate::driving::{self, Drive};
 use crate::random::monitor::{Monitor, Violation, has_operation, has_tag, is_leaving};
 use crate::random::waits::laws::ms;
@@ -98,7 +98,8 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
             Answer::Addition => true,
             Answer::Nothing => false,
         };
-        let waited = stage.waits.borrow().iter().map(|it| stage.excuse(it, world.log())).collect();
+        let waited =
+            stage.waits.borrow().iter().map(|it| stage.find_obstacles(it, world.log())).collect();
         (Facts { waited, is_answered, story: stage.tell() }, monitor.lock().unwrap().finish(world))
     })
 }
@@ -393,23 +394,21 @@ impl<'a> Stage<'a> {
         });
     }
 
-    fn excuse(&self, wait: &Wait, log: &[Call]) -> Option<Excuse> {
+    fn find_obstacles(&self, wait: &Wait, log: &[Call]) -> Obstacles {
         let is_of_colleague = |lock: &String| {
             let mut writes = log.iter().filter(|call| call.method == "POST");
             writes.any(|call| call.path.contains(lock) && Machine::Colleague.has_made(call))
         };
         let is_killed = self.killed_at_ms.get().is_some_and(|at_ms| at_ms <= wait.at_ms);
-        if is_killed && wait.locks.iter().any(is_of_colleague) {
-            return Some(Excuse::DeadLock);
-        }
-
         let is_kept_back = |at_ms: &i64| {
             (*at_ms..at_ms + ms(self.day.read_lag * LAGS_TO_OPEN)).contains(&wait.at_ms)
         };
-        if !self.day.read_lag.is_zero() && awaited_writes(log).iter().any(is_kept_back) {
-            return Some(Excuse::LateRead);
+        Obstacles {
+            has_dead_lock: is_killed && wait.locks.iter().any(is_of_colleague),
+            has_late_read: !self.day.read_lag.is_zero()
+                && awaited_writes(log).iter().any(is_kept_back),
+            is_service_releasing: wait.is_service_releasing,
         }
-        if wait.is_service_releasing { Some(Excuse::ReleaseStepOfService) } else { None }
     }
 
     /// Returns what the commands have answered and the control loops have reported, in order.
