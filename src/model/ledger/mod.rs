@@ -228,7 +228,10 @@ impl WorkOnDroplet {
             "shutdown" | "power_off" | "destroy" => self.deletes(),
             "reboot" => self.task == Task::Reboot,
             "power_cycle" => self.task == Task::PowerCycle,
-            "power_on" => matches!(self.task, Task::PowerOn | Task::Recover),
+            // A reboot powers its droplet on if it finds it off.
+            "power_on" => {
+                matches!(self.task, Task::PowerOn | Task::Reboot | Task::PowerCycle | Task::Recover)
+            }
             _ => false,
         };
         let mut ended_at = self.ended_at.or(entry.end().map(|end| end.at));

@@ -135,8 +135,13 @@ fn a_removal_has_requested_its_actions_however_long_it_took_but_no_others() {
 
 #[test]
 fn killed_work_has_requested_no_action_after_the_end_of_its_lock() {
-    let tasks =
-        [(Task::Reboot, "reboot"), (Task::PowerCycle, "power_cycle"), (Task::PowerOn, "power_on")];
+    let tasks = [
+        (Task::Reboot, "reboot"),
+        (Task::PowerCycle, "power_cycle"),
+        (Task::PowerOn, "power_on"),
+        (Task::Reboot, "power_on"),
+        (Task::PowerCycle, "power_on"),
+    ];
     for (task, action) in tasks {
         let start = WorkRecord::new(at(0), Nonce::new(1), task, "ci-7");
         let record = WorkRecord { droplets: vec![DropletId(6)], name: "web006".into(), ..start };
