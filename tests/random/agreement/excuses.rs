@@ -9,6 +9,10 @@ excuses! {
     TAKEN_OUT_OF_RECOVERY: 53_203,
     /// The headline leaves out the middle of a long list of names.
     SHORTENED_NAMES: 26,
+    /// A recovery only names the droplets that it has yet to finish.
+    REST_OF_RECOVERY: 52_008,
+    /// Once a person has stopped a series, its headline says that instead of the position.
+    STOPPING_SERIES: 59,
     /// A person can take a droplet out while a command waits for its check.
     STATUS_AFTER_LATER_OPERATION: 31_235,
     /// A killed process looks like a slow one until its lock and its reservation expire.
@@ -32,6 +36,8 @@ excuses! {
     VERSIONS_OF_RELEASE: 16,
     /// The reason in the history file has the counts of the decision, which only counts serving droplets.
     COUNTS_OF_DECISION: 16,
+    /// The simulator sees no trace of a command on a droplet that was outside already.
+    COMMAND_OUTSIDE: 71,
     /// The simulator sees no trace of taking out a droplet that was outside already.
     TAKE_OUT_OUTSIDE: 53_193,
     /// A queue worker is deleted after its operation, and the row's tense says whether that has happened.

@@ -97,16 +97,21 @@ fn check_headline(
 ) -> Result<(), &'static str> {
     let sequence = truth.sequence_of(operation);
     let is_own = glance.process == operation.process;
+    let is_stopping = is_own && sentences(glance).any(|it| it.contains("stops after this step"));
     let aspects = |claim: Claim| {
         let is_sequence = sequence.is_some_and(|sequence| claim.verb == Some(sequence.verb));
+        let may_name_some = excuses::SHORTENED_NAMES.covers(claim.is_shortened)
+            || excuses::REST_OF_RECOVERY
+                .covers(operation.verb.is_none() && !claim.names.is_empty());
         let has_names = operation.droplets.values().all(|name| claim.names.contains(name))
-            || (excuses::SHORTENED_NAMES.covers(claim.is_shortened)
-                && claim.names.iter().all(|name| operation.has_droplet(name)));
+            || (may_name_some && claim.names.iter().all(|name| operation.has_droplet(name)));
+        let has_position = claim.position == truth.position(operation)
+            || excuses::STOPPING_SERIES.covers(is_stopping && claim.position.is_none());
         [
             ("machine", is_own || claim.host == Some(operation.process.host)),
             ("verb", operation.verb.is_none() || claim.verb == operation.verb || is_sequence),
             ("droplets", has_names),
-            ("position", claim.position == truth.position(operation)),
+            ("position", has_position),
         ]
     };
 
