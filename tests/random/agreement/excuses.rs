@@ -44,10 +44,8 @@ excuses! {
     WORKER_STILL_FINISHING: 9,
     /// A droplet that was put back is taken out again before its check.
     UNDONE_RETURN: 31_235,
-    /// An operation that is interrupted or overtaken need not read as a failure, if its droplets are fine.
+    /// The row of an interrupted operation on healthy droplets has the result of its recovery.
     INTERRUPTION: 52_008,
-    /// The row of an interrupted removal has the result of the recovery that has finished it.
-    FINISHED_REMOVAL: 53_179,
     /// While a droplet has a fault, rows that claim no work report what that does to it.
     ROW_ABOUT_FAILURE: 31_052,
 

@@ -286,13 +286,9 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
         return Err((Law::TrueRow, "calls a success a failure:"));
     }
     let is_called_failed = row.is_failure || HAS_FAILED.is_match(&row.text);
-    let until_end = operation.started_at..=truth.end_of_day();
-    let is_finished = verb == Verb::Remove
-        && operation.droplets.keys().all(|id| truth.has_happened(verb, *id, &until_end));
     if operation.ending == Some(Ending::Failed)
         && !is_called_failed
         && !excuses::INTERRUPTION.covers(!is_harmed)
-        && !excuses::FINISHED_REMOVAL.covers(is_finished)
     {
         return Err((Law::SameRow, "lacks the failure of"));
     }
