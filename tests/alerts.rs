@@ -146,7 +146,7 @@ async fn repeated_reboots_only_send_an_alert_if_the_droplet_stays_dead() {
 async fn detach_ends_the_alert_about_a_lost_base_droplet() {
     let site = site_with_serving_tag(2);
     let story = async {
-        // Neither an earlier take-out of the base droplet nor one of a clone explains the loss.
+        // Neither an earlier detach of the base droplet nor one of a clone explains the loss.
         detach(&site, "web-base").await;
         set_serving_tag(&site, true);
         sleep(MINUTE).await;

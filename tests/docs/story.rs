@@ -291,7 +291,7 @@ async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_that_has_started_is_no_longer_invited() {
+async fn a_detach_that_has_started_is_no_longer_invited() {
     let VirtualDemo { mut worker, options } =
         start(DEFAULT_SEED, fixtures::now(), fixtures::options()).await;
     let state = (**worker.state.borrow()).clone();
@@ -460,7 +460,7 @@ async fn a_broken_droplet_before_the_rush_teaches_no_limit() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn errors_from_before_a_take_out_send_nobody_to_the_logs() {
+async fn errors_from_before_a_detach_send_nobody_to_the_logs() {
     let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 12, "wDy")];
     let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 30).await;
     let outdated: Vec<&String> =

@@ -74,7 +74,7 @@ async fn a_rush_excuses_no_dead_clone_and_stops_no_sound_one() {
 enum Distraction {
     Restart,
     Crash,
-    TakeOut,
+    Detach,
     Deletion,
     MissingResponses,
     Outage,
@@ -84,7 +84,7 @@ enum Distraction {
 const DISTRACTIONS: [Distraction; 7] = [
     Distraction::Restart,
     Distraction::Crash,
-    Distraction::TakeOut,
+    Distraction::Detach,
     Distraction::Deletion,
     Distraction::MissingResponses,
     Distraction::Outage,
@@ -101,7 +101,7 @@ impl Distraction {
                 change(&|world| world.set_unhealthy(id, false));
             }
             Self::Crash => change(&|world| world.set_unhealthy(id, true)),
-            Self::TakeOut => change(&|world| world.detach_by_hand(id)),
+            Self::Detach => change(&|world| world.detach_by_hand(id)),
             Self::Deletion => change(&|world| world.delete_by_hand(id)),
             Self::MissingResponses => {
                 change(&|world| world.start_lasting_fault(LastingFault::Empty(RESPONSES)));

@@ -213,7 +213,7 @@ async fn a_clone_without_the_clusters_tag_stays_if_its_answers_are_needed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_health_checks_a_take_out_says_so_and_writes_nothing() {
+async fn without_the_health_checks_a_detach_says_so_and_writes_nothing() {
     let bench = Bench::new(FAST);
     let health = RequestKind::BalancerMetric(LoadBalancerSeries::HealthChecks);
     let fault = LastingFault::Error(health, ApiError::new(500, "Unexpected server-side error"));
@@ -225,7 +225,7 @@ async fn without_the_health_checks_a_take_out_says_so_and_writes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_and_a_removal_wait_out_a_short_outage_of_the_health_checks() {
+async fn a_detach_and_a_removal_wait_out_a_short_outage_of_the_health_checks() {
     for is_removal in [false, true] {
         let bench = Bench::new(FAST);
         let health = RequestKind::BalancerMetric(LoadBalancerSeries::HealthChecks);

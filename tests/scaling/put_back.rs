@@ -138,10 +138,9 @@ async fn only_the_named_clone_stays_also_before_its_turn() {
 async fn a_clone_that_did_not_serve_returns_to_where_it_was() {
     let absences: [fn(&mut World, u64); 2] =
         [|world, id| _ = world.power_off(id), World::detach_by_hand];
-    for (balancer, take_out) in [(BY_ID, absences[0]), (BY_TAG, absences[0]), (BY_ID, absences[1])]
-    {
+    for (balancer, detach) in [(BY_ID, absences[0]), (BY_TAG, absences[0]), (BY_ID, absences[1])] {
         let bench = Bench::new(balancer);
-        bench.by_hand("web001", take_out);
+        bench.by_hand("web001", detach);
         sleep(Duration::from_secs(60)).await;
         let before = bench.clones();
         let mut terminal = Terminal::removing(&["web001"], &bench).await;

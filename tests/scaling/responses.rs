@@ -205,12 +205,12 @@ async fn responses_that_cannot_be_read_stop_no_good_series() {
 #[tokio::test(start_paused = true)]
 async fn taking_the_suspect_out_is_no_all_clear() {
     let bench = site().await;
-    let take_out = async {
+    let detach = async {
         bench.wait_for_errors().await;
         assert!(!bench.has_lock() && bench.holds() > 0);
         bench.command(Change::Detach(bench.id_of("web001"))).await
     };
-    let ((end, updated), _) = tokio::join!(bench.update(1, 0), take_out);
+    let ((end, updated), _) = tokio::join!(bench.update(1, 0), detach);
     assert!(reason(&end).ends_with("after web001 returned. web001 was taken out"), "{end:?}");
     assert_eq!(updated, 1);
 }
@@ -253,11 +253,11 @@ async fn a_series_skips_a_droplet_that_is_removed_before_errors_have_risen() {
 #[tokio::test(start_paused = true)]
 async fn a_series_does_not_skip_a_droplet_that_a_person_takes_out() {
     let bench = site().await;
-    let take_out = async {
+    let detach = async {
         bench.wait_for_end_of_step().await;
         bench.by_hand("web001", World::detach_by_hand);
     };
-    let ((end, updated), ()) = tokio::join!(bench.update(1, 9), take_out);
+    let ((end, updated), ()) = tokio::join!(bench.update(1, 9), detach);
     assert!(format!("{end:?}").contains("web001 was taken out") && updated == 1, "{end:?}");
 }
 

@@ -107,7 +107,7 @@ struct Shown {
     label: &'static str,
     /// Whether the running operation has a step of its own, before that of the command.
     is_repairing: bool,
-    /// Whether a take-out has succeeded. A recovery can follow it, and must not make it look pending.
+    /// Whether a detach has succeeded. A recovery can follow it, and must not make it look pending.
     is_taken_out: bool,
 }
 

@@ -46,7 +46,7 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
         if situation.observation.replaces_recovery(ids));
     let recovers_first = attempts.operations.is_empty()
         && !situation.goes_before_addition(&operation.change)
-        && !is_unhindered_take_out(operation, situation)
+        && !is_unhindered_detach(operation, situation)
         && !replaces_recovery
         && !is_way_out
         && !goes_beside
@@ -57,9 +57,9 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     Next::Do(operation.clone().into())
 }
 
-/// Returns true if a take-out skips the recovery, which could take minutes. The recovery still comes
-/// first if the take-out's droplet is unfinished, or if the minimum needs an unfinished droplet.
-fn is_unhindered_take_out(operation: &Operation, situation: Situation<'_>) -> bool {
+/// Returns true if a detach skips the recovery, which could take minutes. The recovery still comes
+/// first if the detach's droplet is unfinished, or if the minimum needs an unfinished droplet.
+fn is_unhindered_detach(operation: &Operation, situation: Situation<'_>) -> bool {
     let Change::Detach(id) = operation.change else { return false };
     let is_unfinished = situation.observation.unfinished().any(|member| member.droplet.id == id);
     !is_unfinished && situation.plan(operation).is_ok()

@@ -68,7 +68,7 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         }
     }
     tags.extend(observation.obsolete_limit_tags(spec));
-    tags.extend(observation.obsolete_take_out_tags(spec));
+    tags.extend(observation.obsolete_detach_tags(spec));
     // An earlier version of dropscale may have finished the release, and does not know these tags.
     if observation.releasing.is_none() {
         tags.extend(observation.milestones(spec).map(|milestone| milestone.tag(prefix)));

@@ -29,7 +29,7 @@ pub enum Command {
     /// commands for that.
     Withdraw { cluster: usize },
     /// Withdraws the waiting detach of this droplet.
-    WithdrawTakeOut { cluster: usize, droplet: DropletId },
+    WithdrawDetach { cluster: usize, droplet: DropletId },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
     /// Starts a series of reboots or commands. The user has confirmed it.

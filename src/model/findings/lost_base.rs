@@ -8,7 +8,8 @@ use jiff::Timestamp;
 
 use super::Finding;
 use crate::model::cluster::{
-    Absence, Advice, ClusterSpec, Membership, Observation, Remedy, Stage, TakeOut, advise, elapsed,
+    Absence, Advice, ClusterSpec, DetachRecord, Membership, Observation, Remedy, Stage, advise,
+    elapsed,
 };
 use crate::model::release::WaitingBase;
 
@@ -47,15 +48,15 @@ impl BaseState {
             Self::Attached { at } | Self::Lost { attached_at: at } => at,
             Self::Unseen | Self::TakenOut => Timestamp::MIN,
         };
-        let explains = |take_out: &TakeOut| {
-            let is_since = elapsed(take_out.at, attached_at) <= LONGEST_STALE_READ;
+        let explains = |detach: &DetachRecord| {
+            let is_since = elapsed(detach.at, attached_at) <= LONGEST_STALE_READ;
             // A tag from 0.10.0 does not say which droplet was taken out, so its time has to fit.
-            let is_at_loss = elapsed(attached_at, take_out.at) <= LONGEST_STALE_READ;
-            is_since && (take_out.is_of_base || is_at_loss)
+            let is_at_loss = elapsed(attached_at, detach.at) <= LONGEST_STALE_READ;
+            is_since && (detach.is_of_base || is_at_loss)
         };
         let is_meant = stage == Stage::Out(Absence::TakenOut)
             || WaitingBase::find(observation).is_some()
-            || observation.take_outs(spec).iter().any(explains);
+            || observation.detach_records(spec).iter().any(explains);
         if is_meant {
             return Self::TakenOut;
         }

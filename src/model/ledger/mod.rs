@@ -153,10 +153,10 @@ impl Ledger {
     /// or gone without a record is not, because nothing tells when that happened.
     fn was_out(&self, id: DropletId, at: Timestamp, present: &[&Droplet]) -> bool {
         let work = self.work_on.get(&id).map_or_default(Vec::as_slice);
-        let take_outs = work.iter().filter(|it| it.takes_out() && it.started_at <= at);
-        let Some(since) = take_outs.map(|it| it.started_at).max() else { return false };
+        let detaches = work.iter().filter(|it| it.takes_out() && it.started_at <= at);
+        let Some(since) = detaches.map(|it| it.started_at).max() else { return false };
 
-        let ends = work.iter().filter(|it| it.ends_take_out() && it.started_at >= since);
+        let ends = work.iter().filter(|it| it.ends_detach() && it.started_at >= since);
         if let Some(until) = ends.map(|it| it.started_at).min() {
             return at <= until;
         }
@@ -207,7 +207,7 @@ impl WorkOnDroplet {
         self.task == Task::Detach && self.result == Some(WorkResult::Done)
     }
 
-    fn ends_take_out(&self) -> bool {
+    fn ends_detach(&self) -> bool {
         let has_failed = matches!(self.result, Some(WorkResult::Failed | WorkResult::Refused));
         self.deletes() || (self.task == Task::Attach && !has_failed)
     }

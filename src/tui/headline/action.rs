@@ -112,7 +112,7 @@ impl Action {
         // Beside an operation of the control loop, the tags tell of the series.
         if let Some(running) = cluster.running_series().filter(|_| !cluster.is_operating()) {
             let mut row = series::describe(running, viewpoint);
-            add_take_outs(&mut row, context);
+            add_detaches(&mut row, context);
             return Self::busy(row);
         }
         if let Some(running) = RunningOperation::find(context) {
@@ -157,11 +157,11 @@ pub(super) fn add_briefly(row: &mut Row, context: &Context) {
         part = part.or_longer(Priority::High, with_key);
     }
     row.add(part);
-    add_take_outs(row, context);
+    add_detaches(row, context);
 }
 
 /// Names the droplets that this process takes out beside its running operation.
-fn add_take_outs(row: &mut Row, context: &Context) {
+fn add_detaches(row: &mut Row, context: &Context) {
     let droplets = context.cluster.being_taken_out();
     if let Some(observation) = context.cluster.observation()
         && !droplets.is_empty()
@@ -212,7 +212,7 @@ fn describe_operation(running: &RunningOperation, viewpoint: Viewpoint<'_>) -> R
     if let Some(note) = running.note(context) {
         row.add(Part::new(Priority::Low, Line::styled(note, theme.label)));
     }
-    add_take_outs(&mut row, context);
+    add_detaches(&mut row, context);
     if let Some(series) = context.cluster.running_series().filter(|it| it.running_step().is_none())
     {
         let next = series::describe_pause(series);

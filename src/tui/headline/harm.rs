@@ -129,8 +129,8 @@ fn add_log_finding(row: &mut Row, finding: &LogFinding, viewpoint: Viewpoint<'_>
     row.droplets.clone_from(&finding.droplets);
 
     let chosen = finding.droplets.iter().find(|id| Some(**id) == viewpoint.selected);
-    let take_out = chosen.or(finding.droplets.first()).map(|id| Remedy::Detach(*id));
-    let key = take_out.and_then(|remedy| viewpoint.key_of_remedy(&remedy, row));
+    let detach = chosen.or(finding.droplets.first()).map(|id| Remedy::Detach(*id));
+    let key = detach.and_then(|remedy| viewpoint.key_of_remedy(&remedy, row));
     row.add_right(key.unwrap_or_else(|| viewpoint.key_of_logs("shows the requests")));
 }
 

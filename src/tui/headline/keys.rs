@@ -95,7 +95,7 @@ impl Viewpoint<'_> {
             && !self.context.is_worked_on(id)
             && self.is_needed_for_minimum(id)
         {
-            return self.key_before_take_out(row);
+            return self.key_before_detach(row);
         }
         self.offer(&[self.context.key_for(remedy)?], row)
     }
@@ -108,7 +108,7 @@ impl Viewpoint<'_> {
     }
 
     /// Returns the key that makes up for a droplet which should be taken out.
-    fn key_before_take_out(&self, row: &Row) -> Option<Part> {
+    fn key_before_detach(&self, row: &Row) -> Option<Part> {
         // A confirmed change may make up for it already, but a reboot never does.
         let mut waiting = self.context.cluster.waiting_operations();
         if waiting.any(|change| !matches!(change, Change::Reboot(..))) {

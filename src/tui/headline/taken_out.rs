@@ -60,21 +60,21 @@ fn describe_only_clone(clone: &Finding, context: &Context) -> String {
     }
 }
 
-/// Returns when the only clone that is out was taken out, at the latest. The tags of take-outs
+/// Returns when the only clone that is out was taken out, at the latest. The tags of detaches
 /// don't name their droplet, so the newest one counts. They expire after some hours, and then only
 /// the process that took the clone out knows the time.
 fn taken_out_at(clone: &Finding, context: &Context) -> Option<Timestamp> {
     let cluster = context.cluster;
-    let take_outs = cluster.observation()?.take_outs(&cluster.spec);
-    if let Some(newest) = take_outs.iter().rfind(|take_out| !take_out.is_of_base) {
+    let detaches = cluster.observation()?.detach_records(&cluster.spec);
+    if let Some(newest) = detaches.iter().rfind(|detach| !detach.is_of_base) {
         return Some(newest.at);
     }
 
-    let is_take_out = |event: &&Event| match &event.kind {
+    let is_detach = |event: &&Event| match &event.kind {
         EventKind::OperationEnded { kind, droplet, outcome: Outcome::Done(_) } => {
             *kind == Kind::Detach && *droplet == clone.droplet
         }
         _ => false,
     };
-    Some(cluster.events.iter().rfind(is_take_out)?.at)
+    Some(cluster.events.iter().rfind(is_detach)?.at)
 }

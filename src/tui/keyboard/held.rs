@@ -143,7 +143,7 @@ pub fn changes_cluster(task: &Task) -> bool {
                     | Command::Run { .. }
                     | Command::Resize { .. }
                     | Command::Withdraw { .. }
-                    | Command::WithdrawTakeOut { .. }
+                    | Command::WithdrawDetach { .. }
                     | Command::Replace { .. }
                     | Command::Series { .. }
                     | Command::StopSeries { .. }

@@ -124,9 +124,9 @@ impl<'a> RunningOperation<'a> {
         let taken_out = context.cluster.being_taken_out();
         others.retain(|work| {
             let is_known = work.nonce == self.state.nonce || Some(&work.nonce) == our_nonce;
-            let is_our_take_out = work.kind == WorkKind::Task(Task::Detach)
+            let is_our_detach = work.kind == WorkKind::Task(Task::Detach)
                 && work.droplets.iter().any(|member| taken_out.contains(&member.droplet.id));
-            !is_known && !is_our_take_out && work.kind != WorkKind::Unknown
+            !is_known && !is_our_detach && work.kind != WorkKind::Unknown
         });
         others.iter().map(|work| work.describe(observation)).collect()
     }
@@ -361,7 +361,7 @@ pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
     let short = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
     let mut long = short.clone();
     if !key.is_empty() {
-        // On any other droplet, the key would offer another take-out.
+        // On any other droplet, the key would offer another detach.
         let place = match last.taken_out().and_then(|id| context.current_droplet(id)) {
             Some(droplet) => format!(" on {}", droplet.name),
             None => String::new(),

@@ -36,7 +36,7 @@ const AT_ONCE: Duration = Duration::from_secs(20);
 /// An addition steps aside within this time.
 const TIME_TO_STEP_ASIDE: Duration = Duration::from_secs(45);
 
-/// A take-out passes any other operation within this time.
+/// A detach passes any other operation within this time.
 const TIME_TO_OPEN_LOCK: Duration = Duration::from_secs(30);
 
 /// The droplets at the start of a day, and their CPU usage.
@@ -401,9 +401,9 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_confirmed_change_starts_when_its_dialog_said() {
-    let with_take_out_before_lock_opens = [45];
+    let with_detach_before_lock_opens = [45];
     try_seeds(
-        (0..24).chain(with_take_out_before_lock_opens).collect(),
+        (0..24).chain(with_detach_before_lock_opens).collect(),
         try_seed,
         "many_seeds_of_starts",
     );

@@ -39,7 +39,7 @@ excuses! {
     /// The simulator sees no trace of a command on a droplet that was outside already.
     COMMAND_OUTSIDE: 71,
     /// The simulator sees no trace of taking out a droplet that was outside already.
-    TAKE_OUT_OUTSIDE: 53_193,
+    DETACH_OUTSIDE: 53_193,
     /// A queue worker is deleted after its operation, and the row's tense says whether that has happened.
     WORKER_STILL_FINISHING: 9,
     /// A droplet that was put back is taken out again before its check.

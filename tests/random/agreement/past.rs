@@ -265,7 +265,7 @@ fn check_result(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), P
     let was_outside = |id: &u64| {
         let mut states = truth.during(&period).iter().filter_map(|sample| sample.droplets.get(id));
         let is_excused = excuses::COMMAND_OUTSIDE.covers(verb == Verb::Run)
-            || excuses::TAKE_OUT_OUTSIDE.covers(verb == Verb::TakeOut);
+            || excuses::DETACH_OUTSIDE.covers(verb == Verb::TakeOut);
         is_excused && states.all(|droplet| !droplet.is_attached)
     };
     let has_worked = operation

@@ -17,7 +17,7 @@ fn site(minutes: u32) -> Day {
     day.with(Trouble::since(Kind::Broken, 2).on("web001"))
 }
 
-fn take_out(name: &str, minute: u32, day: &Day) -> Outcome {
+fn detach(name: &str, minute: u32, day: &Day) -> Outcome {
     let outcome = run_with(day, async |stage| {
         let _service = stage.start_service();
         sleep(MINUTE * minute).await;
@@ -40,9 +40,9 @@ fn additions_between(from: u32, until: u32, outcome: &Outcome) -> usize {
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
-fn errors_that_have_ended_with_a_take_out_buy_nothing() {
+fn errors_that_have_ended_with_a_detach_buy_nothing() {
     for minute in crate::sample::sample(2, TAKEN_OUT_AT - 4..=TAKEN_OUT_AT + 4) {
-        let outcome = take_out("web001", minute, &site(50));
+        let outcome = detach("web001", minute, &site(50));
         assert_eq!(additions_between(minute + 1, 50, &outcome), 0, "minute {minute}");
         assert!(!outcome.says("learned"), "minute {minute}");
     }
@@ -52,7 +52,7 @@ fn errors_that_have_ended_with_a_take_out_buy_nothing() {
 #[ignore = "slow: .ci/run runs it"]
 fn the_next_droplet_that_fails_gets_a_trial_of_its_own() {
     let day = site(55).with(Trouble::since(Kind::Broken, 30).on("web002"));
-    let outcome = take_out("web001", TAKEN_OUT_AT, &day);
+    let outcome = detach("web001", TAKEN_OUT_AT, &day);
     assert!(additions_between(30, 48, &outcome) > 0);
 }
 
@@ -60,17 +60,17 @@ fn the_next_droplet_that_fails_gets_a_trial_of_its_own() {
 #[ignore = "slow: .ci/run runs it"]
 fn errors_that_go_on_after_the_wrong_droplet_was_taken_out_still_get_a_trial() {
     let outcome =
-        take_out("web002", 6, &Day { min: 3, droplets: 4, rate: site(30).rate * 1.8, ..site(30) });
+        detach("web002", 6, &Day { min: 3, droplets: 4, rate: site(30).rate * 1.8, ..site(30) });
     assert!(additions_between(6, 20, &outcome) > 0);
 }
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
-fn a_take_out_during_an_overload_is_not_blamed_on_the_last_clones() {
+fn a_detach_during_an_overload_is_not_blamed_on_the_last_clones() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.4)));
     let day = Day { min: 2, max: 10, ..Day::new(3, 30.0, 40) }.with(workers).with_step(2, 220.0);
     for minute in crate::sample::sample(3, 6..=14) {
-        let outcome = take_out("web001", minute, &day);
+        let outcome = detach("web001", minute, &day);
         let is_taken_back = |it: &Scaling| it.reason == RecordedReason::word("addition-taken-back");
         assert!(!outcome.scalings.iter().any(is_taken_back), "minute {minute}");
         assert!(!outcome.minutes.last().unwrap().is_failing(), "minute {minute}");

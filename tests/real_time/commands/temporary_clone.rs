@@ -13,7 +13,7 @@ use crate::sample::sample;
 use crate::simulated_api::Api;
 
 /// Lets web001 serve alone.
-fn take_out_base(api: &Api, tag: &str) {
+fn detach_base(api: &Api, tag: &str) {
     api.tag("base", tag);
     let base = api.id("base");
     api.world.with(|world| world.detach_by_hand(base));
@@ -21,7 +21,7 @@ fn take_out_base(api: &Api, tag: &str) {
 
 fn with_retired_base() -> Api {
     let api = Api::new(1, 0.25);
-    take_out_base(&api, "dropscale-retired");
+    detach_base(&api, "dropscale-retired");
     api
 }
 
@@ -83,7 +83,7 @@ fn nothing_is_added_without_consent_or_room() {
 #[test]
 fn nothing_is_added_for_a_base_droplet_that_is_only_out() {
     let api = Api::new(1, 0.25);
-    take_out_base(&api, "by-hand");
+    detach_base(&api, "by-hand");
     let (code, document, _) = with_settings(&api, "", &["reboot", "--all", "--yes"]);
     assert!(code == 3 && api.is_unchanged(), "{document}");
 }
@@ -104,7 +104,7 @@ fn start_rolling(site: &Site, arguments: &str) -> Running {
 #[ignore = "slow: .ci/run runs it"]
 fn a_clone_that_stays_is_named_with_the_line_that_gives_it_the_command() {
     let site = Site::new(1, "");
-    take_out_base(&site.api, "dropscale-retired");
+    detach_base(&site.api, "dropscale-retired");
     let script = site.home.path().join("update");
     let wait = "touch \"$0.started\"; until [ -e \"$0.ends\" ]; do sleep 0.1; done";
     fs::write(&script, wait).unwrap();
@@ -134,7 +134,7 @@ fn after_a_failure_the_line_to_go_on_only_has_the_droplets_that_are_left() {
 fn a_rolling_command_only_removes_the_clone_after_a_success() {
     for (command, code) in [("true", 0), ("false", 1)] {
         let site = Site::new(1, "");
-        take_out_base(&site.api, "dropscale-retired");
+        detach_base(&site.api, "dropscale-retired");
         let ended = start_rolling(&site, &format!("--yes --on web001 -- {command}")).end();
 
         assert_eq!(ended.code, Some(code), "{}", ended.text);

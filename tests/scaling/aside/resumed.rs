@@ -88,7 +88,7 @@ async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_interrupted_up_is_finished_after_a_take_out() {
+async fn an_interrupted_up_is_finished_after_a_detach() {
     // The slow creation outlasts the operation, which hands its clone over.
     let interruptions = [("2m", MINUTE), ("7m", MINUTE * 6)];
     for ((creation, runs_for), is_key) in pairs(interruptions, [false, true]) {
@@ -116,7 +116,7 @@ async fn an_interrupted_up_is_finished_after_a_take_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_up_that_a_take_out_resumes_steps_aside_for_the_next_one() {
+async fn the_up_that_a_detach_resumes_steps_aside_for_the_next_one() {
     let bench = busy_cluster(4, 40.0, BY_ID).await;
     timeout(SECOND * 20, Box::pin(bench.controller_of(PERSON).add_clones(1))).await.unwrap_err();
     sleep(MINUTE * 6).await;

@@ -23,11 +23,11 @@ use crate::scaling::bench::Bench;
 use crate::scaling::reboot::room::busy_cluster;
 
 #[tokio::test(start_paused = true)]
-async fn a_harder_time_for_the_others_is_a_new_question_for_a_reboot_but_not_for_a_take_out() {
+async fn a_harder_time_for_the_others_is_a_new_question_for_a_reboot_but_not_for_a_detach() {
     let reboot: fn(DropletId) -> Change = |id| Change::Reboot(id, RebootMethod::Graceful);
-    let take_out: fn(DropletId) -> Change = Change::Detach;
+    let detach: fn(DropletId) -> Change = Change::Detach;
     let cases = [
-        (take_out, 45.0, 80.0, false),
+        (detach, 45.0, 80.0, false),
         (reboot, 45.0, 80.0, true),
         (reboot, 45.0, 48.0, false),
         (reboot, 80.0, 45.0, false),
@@ -122,7 +122,7 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
         send(&laptop, Change::Detach(bench.suspect())).await;
         sleep(SECOND * 20).await;
         if is_withdrawn {
-            let withdraw = Command::WithdrawTakeOut { cluster: 0, droplet: bench.suspect() };
+            let withdraw = Command::WithdrawDetach { cluster: 0, droplet: bench.suspect() };
             laptop.commands.send(withdraw).await.unwrap();
             sleep(SECOND).await;
         }

@@ -111,7 +111,7 @@ fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
 }
 
 #[test]
-fn a_take_out_starts_after_a_booted_clone_of_autoscaling_has_joined() {
+fn a_detach_starts_after_a_booted_clone_of_autoscaling_has_joined() {
     let mut screen = Screen::new(Fixture::new(3).scaling_up());
     screen.update_observation(|seen| {
         let record = format!("dropscale-log:web:{}:3:4:cpu-81-60:here", seen.at.as_second());

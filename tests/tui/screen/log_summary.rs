@@ -274,7 +274,7 @@ fn a_frozen_summary_says_its_time() {
 }
 
 #[test]
-fn at_the_minimum_the_headline_advises_another_droplet_before_the_take_out() {
+fn at_the_minimum_the_headline_advises_another_droplet_before_the_detach() {
     for (max, advice) in [(8, "u adds a droplet"), (4, "L raises the limit")] {
         let mut screen = page();
         screen.update(|state| {
@@ -287,7 +287,7 @@ fn at_the_minimum_the_headline_advises_another_droplet_before_the_take_out() {
 }
 
 #[test]
-fn a_waiting_reboot_neither_replaces_nor_hides_the_addition_before_a_take_out() {
+fn a_waiting_reboot_neither_replaces_nor_hides_the_addition_before_a_detach() {
     let mut screen = page();
     screen.update(|state| {
         let policy = Arc::make_mut(&mut state.clusters[0].policy);

@@ -50,7 +50,7 @@ fn lose_balancer(member: &mut Member) {
     member.attached = false;
 }
 
-pub(super) fn take_out(member: &mut Member) {
+pub(super) fn detach(member: &mut Member) {
     member.attached = false;
     member.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
 }
@@ -69,7 +69,7 @@ fn on_every_tab_the_named_key_acts_on_the_named_droplet() {
     let cases: [(fn(&mut Member), _, _); 3] = [
         (crash, "P powers it on", Change::PowerOn(clone(2))),
         (lose_balancer, "A puts it back", Change::Attach(clone(2))),
-        (take_out, "A puts it back", Change::Attach(clone(2))),
+        (detach, "A puts it back", Change::Attach(clone(2))),
     ];
     for ((fault, hint, change), tab) in sample(5, pairs(cases, TABS)) {
         let mut screen = after(fault);
@@ -87,7 +87,7 @@ fn on_every_tab_the_named_key_acts_on_the_named_droplet() {
 fn above_the_past_the_headline_still_names_the_key_for_the_present() {
     for (fault, hint, change) in [
         (crash as fn(&mut Member), "P powers it on", Change::PowerOn(clone(2))),
-        (take_out, "A puts it back", Change::Attach(clone(2))),
+        (detach, "A puts it back", Change::Attach(clone(2))),
     ] {
         let mut screen = after(fault);
         screen.keys("chhh");
@@ -197,7 +197,7 @@ fn lock_elsewhere(screen: &mut Screen) {
 
 #[test]
 fn nothing_is_advised_for_a_droplet_that_another_machine_may_be_bringing_back() {
-    for fault in [crash, fail_check, lose_balancer, take_out] {
+    for fault in [crash, fail_check, lose_balancer, detach] {
         let mut screen = after(fault);
         assert_ne!(screen.app.advised_keys(), []);
         lock_elsewhere(&mut screen);
@@ -295,7 +295,7 @@ fn a_change_that_the_minimum_delays_does_not_claim_to_go_first() {
 
 #[test]
 fn a_clone_that_nobody_misses_is_only_deleted_once_its_box_is_ticked() {
-    let mut screen = after(take_out);
+    let mut screen = after(detach);
     screen.expect("web002 is still out, and costs $");
     screen.expect("A puts it back, C deletes it");
 
@@ -316,7 +316,7 @@ fn a_clone_that_nobody_misses_is_only_deleted_once_its_box_is_ticked() {
 #[test]
 fn the_headline_says_for_how_long_a_clone_has_been_out() {
     let with_tag = |hours_ago: i64, suffix: &str| {
-        let mut screen = after(take_out);
+        let mut screen = after(detach);
         let at = fixtures::now().as_second() - hours_ago * 3600;
         observe(&mut screen, |seen| {
             seen.members[0].droplet.tags.push(format!("dropscale-out:web:{at}{suffix}"));
@@ -344,7 +344,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
 #[test]
 fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
     for (min, percent) in [(4, Some(20.0)), (1, Some(95.0)), (1, None)] {
-        let mut screen = after(take_out);
+        let mut screen = after(detach);
         screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = min);
         observe(&mut screen, |seen| {
             for member in &mut seen.members {
@@ -365,7 +365,7 @@ fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
 
 #[test]
 fn d_offers_to_delete_a_clone_that_is_out() {
-    let mut screen = after(take_out);
+    let mut screen = after(detach);
     screen.keys("Cnd");
     screen.expect("Delete web002 with its disk");
     screen.expect("Delete (tick first)");
@@ -386,7 +386,7 @@ fn the_headline_leaves_a_base_droplet_out_and_lets_trouble_go_first() {
     });
     screen.expect_absent("still out");
 
-    let mut screen = after(take_out);
+    let mut screen = after(detach);
     observe(&mut screen, |seen| fail_check(&mut seen.members[1]));
     assert_eq!(screen.app.advised_keys(), [("C".to_owned(), Some(clone(1)))]);
 }
@@ -534,7 +534,7 @@ fn the_dialog_of_a_change_to_one_droplet_has_one_sentence_and_the_time() {
             "detach",
             &["Take web002 out of lb-web.", "Price: unchanged, because it keeps running"][..],
         ),
-        (take_out, "attach", &["Put web002 back behind lb-web."]),
+        (detach, "attach", &["Put web002 back behind lb-web."]),
         (
             crash,
             "power-on",

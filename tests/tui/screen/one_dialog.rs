@@ -7,7 +7,7 @@ use dropscale::cluster::{DropletStatus, Health, Image, Membership, Pause, Presen
 use fastrand::Rng;
 use regex::Regex;
 
-use super::named_keys::take_out;
+use super::named_keys::detach;
 use super::release::{after_release, with_new_snapshot};
 use super::resize::{let_wait, reboot_of, removal_of};
 use super::session::is_change;
@@ -46,7 +46,7 @@ const CHANGES: [&str; 23] = [
 const CIRCUMSTANCES: [fn(&mut Screen); 13] = [
     |screen| set_limits(screen, 1, 3),
     |screen| set_limits(screen, 3, 4),
-    |screen| screen.update_observation(|seen| take_out(&mut seen.members[2])),
+    |screen| screen.update_observation(|seen| detach(&mut seen.members[2])),
     |screen| screen.update_observation(|seen| seen.members[2].droplet.status = DropletStatus::Off),
     |screen| screen.update_observation(|seen| seen.members[1].health = Health::Unhealthy),
     |screen| screen.update_observation(|seen| seen.members[2].attached = false),

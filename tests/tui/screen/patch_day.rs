@@ -187,7 +187,7 @@ async fn a_droplet_can_be_taken_out_while_a_series_runs() {
     desk.keys(":detach web004\n").await;
     desk.keys("y").await;
     desk.wait_for("1 taken out").await;
-    assert!(desk.rebooted().len() <= 1, "the take-out has not waited for the series");
+    assert!(desk.rebooted().len() <= 1, "the detach has not waited for the series");
 
     desk.wait_for("The series has rebooted web001, web002").await;
     assert_eq!(desk.count_behind_balancer(), 4);

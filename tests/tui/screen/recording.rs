@@ -10,7 +10,7 @@ use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
 use dropscale::worker::{AppState, Event, EventKind};
 
-use super::named_keys::{observe, take_out};
+use super::named_keys::{detach, observe};
 use super::why::fail_requests;
 use super::{Screen, evaluation, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
@@ -307,7 +307,7 @@ fn a_clone_that_was_taken_out_leaves_the_key_for_the_logs_to_a_past_incident() {
     let mut screen = night(3, (80, 24));
     observe(&mut screen, |seen| {
         seen.load_balancer.as_mut().unwrap().membership = dropscale::cluster::Membership::ById;
-        take_out(&mut seen.members[1]);
+        detach(&mut seen.members[1]);
     });
     screen.keys("T");
     screen.expect("Final logs of web002");

@@ -275,8 +275,8 @@ fn only_a_rollback_goes_before_the_canary_of_a_release() {
     let rollback = during_canary("t");
     rollback.expect("Starts before the rest of the release.");
 
-    let take_out = during_canary("D");
-    take_out.expect("Starts soon, usually within 30s, and at the latest after the running");
+    let detach = during_canary("D");
+    detach.expect("Starts soon, usually within 30s, and at the latest after the running");
 
     let of_canary = during_canary("GD");
     of_canary.expect("An operation is still working on web0");

@@ -225,7 +225,7 @@ fn quitting_says_what_was_not_started() {
 }
 
 #[test]
-fn the_key_of_a_waiting_take_out_is_named_with_its_droplet() {
+fn the_key_of_a_waiting_detach_is_named_with_its_droplet() {
     let mut screen = Screen::new(cluster(4).manual().scaling_up());
     let_wait(&mut screen, Change::Detach(clone(1)));
     screen.resize(140, 36);

@@ -173,7 +173,7 @@ async fn an_addition_starts_after_an_earlier_reboot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_names_the_addition_that_it_overtakes() {
+async fn a_detach_names_the_addition_that_it_overtakes() {
     let bench = locked();
     let mut terminal = Terminal::open(&bench).await;
     terminal.keys("uy").await;
@@ -427,7 +427,7 @@ async fn a_release_behind_a_reboot_replaces_that_clone_and_starts_its_snapshot_n
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_only_follows_an_addition_that_the_minimum_needs() {
+async fn a_detach_only_follows_an_addition_that_the_minimum_needs() {
     let cases = [
         (3, "This starts before the change that is waiting: add 2 droplets.", ["detach", "up"]),
         (4, "Starts after the change that is waiting: add 2 droplets.", ["up", "detach"]),
@@ -458,7 +458,7 @@ async fn with_waiting_reboot() -> (Bench, Terminal) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn take_outs_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing() {
+async fn detaches_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.keys("jjD").await;
     terminal.screen.expect("This starts before the change that is waiting: reboot web003.");
@@ -474,7 +474,7 @@ async fn take_outs_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_cancels_the_waiting_reboot_of_its_own_droplet() {
+async fn a_detach_cancels_the_waiting_reboot_of_its_own_droplet() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.ask_for("detach web003");
     terminal.screen.expect("This cancels the change that is waiting: reboot web003.");
@@ -486,7 +486,7 @@ async fn a_take_out_cancels_the_waiting_reboot_of_its_own_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiting_take_out_is_withdrawn_alone() {
+async fn a_waiting_detach_is_withdrawn_alone() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.keys("jDy").await;
     terminal.keys("D").await;
@@ -509,7 +509,7 @@ async fn after_killed_reboot() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_only_follows_a_recovery_that_the_minimum_needs() {
+async fn a_detach_only_follows_a_recovery_that_the_minimum_needs() {
     for (min, text, first) in [(2, "Starts now.", "detach"), (3, "minimum", "recover")] {
         let mut bench = after_killed_reboot().await;
         bench.configure().min = min;
@@ -517,8 +517,8 @@ async fn a_take_out_only_follows_a_recovery_that_the_minimum_needs() {
         terminal.ask_for("detach web003");
         terminal.screen.expect(text);
 
-        let take_out = Change::Detach(bench.look().await.members[3].droplet.id);
-        let run = Command::Run { cluster: 0, operation: Operation::requested(take_out) };
+        let detach = Change::Detach(bench.look().await.members[3].droplet.id);
+        let run = Command::Run { cluster: 0, operation: Operation::requested(detach) };
         terminal.handle.commands.send(run).await.unwrap();
         terminal.until(|cluster| !started(cluster).is_empty()).await;
         assert_eq!(started(&terminal.cluster()), [first]);
@@ -526,7 +526,7 @@ async fn a_take_out_only_follows_a_recovery_that_the_minimum_needs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_out_passes_a_change_that_waits_for_its_recovery_and_leaves_it_waiting() {
+async fn a_detach_passes_a_change_that_waits_for_its_recovery_and_leaves_it_waiting() {
     let bench = after_killed_reboot().await;
     bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));
     let mut terminal = Terminal::open(&bench).await;
@@ -547,7 +547,7 @@ async fn a_take_out_passes_a_change_that_waits_for_its_recovery_and_leaves_it_wa
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_headline_shows_a_take_out_beside_an_addition_of_the_same_interface() {
+async fn the_headline_shows_a_detach_beside_an_addition_of_the_same_interface() {
     let mut bench = cluster(3, "");
     bench.configure().max = 6;
     let mut terminal = Terminal::open(&bench).await;

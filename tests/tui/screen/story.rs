@@ -529,7 +529,7 @@ async fn an_interruption_is_told_apart_from_a_success_and_a_failure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_that_cannot_be_written_hardly_delays_a_take_out_and_hides_nothing() {
+async fn a_record_that_cannot_be_written_hardly_delays_a_detach_and_hides_nothing() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.bench.world.with(|world| {
         world.inject(|call| {
@@ -573,7 +573,7 @@ async fn a_problem_of_one_removal_is_not_blamed_on_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_take_out_does_not_hide_a_later_one_without_a_record() {
+async fn an_old_detach_does_not_hide_a_later_one_without_a_record() {
     let machines = Machines::start(cluster(2, "")).await;
     let id = machines.id("web001");
     machines.run(Change::Detach(id), MINUTE).await;

@@ -162,7 +162,7 @@ type BoxDialog = (fn(&mut Screen), &'static str);
 
 const BOX_DIALOGS: [BoxDialog; 6] = [
     (|screen| *screen = after_release(ReleaseState::Accepted, "few"), "t"),
-    (|screen| named_keys::observe(screen, |it| named_keys::take_out(&mut it.members[2])), "gC"),
+    (|screen| named_keys::observe(screen, |it| named_keys::detach(&mut it.members[2])), "gC"),
     (make_workers, "d"),
     (make_workers, "jb"),
     (|_| {}, ":run id\r"),

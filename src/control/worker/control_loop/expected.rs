@@ -175,13 +175,13 @@ impl<'a> ExpectedCluster<'a> {
     /// health stays unknown, because the next change does not wait for its health check.
     fn move_droplet(&mut self, change: &Change) {
         match *change {
-            Change::Detach(id) => self.take_out(id),
+            Change::Detach(id) => self.detach(id),
             Change::Attach(id) => self.put_into_service(id, Health::Unknown),
             _ => {}
         }
     }
 
-    fn take_out(&mut self, id: DropletId) {
+    fn detach(&mut self, id: DropletId) {
         let Some(member) = self.member_mut(id) else { return };
         member.attached = false;
         if member.role == Role::Clone {

@@ -385,7 +385,7 @@ fn recipients<'a>(
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }
         | Command::Withdraw { cluster }
-        | Command::WithdrawTakeOut { cluster, .. }
+        | Command::WithdrawDetach { cluster, .. }
         | Command::Replace { cluster, .. }
         | Command::Series { cluster, .. }
         | Command::StopSeries { cluster }

@@ -197,8 +197,8 @@ impl ClusterState {
         self.workload.queue.others().next_back().map(|entry| &entry.change)
     }
 
-    pub(crate) fn waiting_take_out(&self, id: DropletId) -> Option<&WaitingChange> {
-        self.workload.queue.take_out_of(id).map(|entry| &entry.change)
+    pub(crate) fn waiting_detach(&self, id: DropletId) -> Option<&WaitingChange> {
+        self.workload.queue.detach_of(id).map(|entry| &entry.change)
     }
 
     /// Returns true if a change of this droplet waits, other than its removal.

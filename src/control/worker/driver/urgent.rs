@@ -50,7 +50,7 @@ impl Driver<'_> {
     /// Finishes an interrupted `up` that a detach has overtaken, because the cluster now needs
     /// those clones even more. Any other unfinished addition is only reported.
     pub(super) async fn finish_passed_addition(&mut self) {
-        let Some(result) = self.result_of_take_out_before_up() else {
+        let Some(result) = self.result_of_detach_before_up() else {
             return self.report_unattended_clones();
         };
         (self.say)(&advise!("{}. Resuming an earlier operation", result));
@@ -70,11 +70,11 @@ impl Driver<'_> {
         }
     }
 
-    fn result_of_take_out_before_up(&self) -> Option<Advice> {
-        let [take_out] = &self.attempts.operations[..] else { return None };
-        let Some(Outcome::Done(result)) = &take_out.outcome else { return None };
+    fn result_of_detach_before_up(&self) -> Option<Advice> {
+        let [detach] = &self.attempts.operations[..] else { return None };
+        let Some(Outcome::Done(result)) = &detach.outcome else { return None };
         let clones = self.observation.as_ref()?.unattended_requested_clones(&self.controller.spec);
-        if take_out.kind != Kind::Detach || clones.is_empty() {
+        if detach.kind != Kind::Detach || clones.is_empty() {
             return None;
         }
         Some(result.to_advice())

@@ -13,6 +13,7 @@
 
 pub(super) mod backoff;
 pub(super) mod cooldown;
+pub(super) mod detach_record;
 pub(super) mod failure;
 pub(super) mod fields;
 pub(super) mod kind;
@@ -31,7 +32,6 @@ pub(super) mod scalings;
 pub(super) mod single_run;
 pub(super) mod table;
 pub(super) mod tag;
-pub(super) mod take_out;
 #[cfg(test)]
 mod tests;
 pub(super) mod waiting;

@@ -13,8 +13,8 @@ use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
-    ReleaseRecord, Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut,
+    Backoff, CaveatsTag, DetachRecord, FailureRecord, Lock, Marker, OperationTag, Pause, Presence,
+    Release, ReleaseRecord, Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest,
     TemporaryLimits, WaitingPerson, WorkRecord,
 };
 
@@ -534,7 +534,7 @@ const AUTOSCALING: &[TagKind] = &[
         start: "dropscale-out:",
         scope: TagScope::Prefix,
         fields: "<time>[:base]",
-        read: |fields| TakeOut::from_fields(fields).map(TagValue::TakeOut),
+        read: |fields| DetachRecord::from_fields(fields).map(TagValue::DetachRecord),
         carrier: Carrier::Base,
         meaning: "`detach` has taken a droplet out, so [earlier \
                   errors](autoscaling-rules.md#after-you-take-a-droplet-out) add no clone and set no \

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use super::table::{EXTENDING, SECTIONS};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
-    Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, Reservation,
-    ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TakeOut, TemporaryLimits,
+    Backoff, CaveatsTag, ClusterSpec, DetachRecord, DropletId, FailureRecord, LearnedLimit,
+    LimitReset, Lock, Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord,
+    Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
     WaitingPerson, WorkRecord,
 };
 
@@ -59,7 +59,7 @@ pub(crate) enum TagValue<'a> {
     Waiting(WaitingPerson),
     LearnedLimit(LearnedLimit),
     LimitReset(LimitReset),
-    TakeOut(TakeOut),
+    DetachRecord(DetachRecord),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Failure(Box<FailureRecord>),
@@ -167,7 +167,7 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
-            Self::TakeOut(take_out) => Some(TagTime::Until(take_out.until())),
+            Self::DetachRecord(detach) => Some(TagTime::Until(detach.until())),
             Self::LimitReset(reset) => Some(TagTime::Until(reset.until())),
             Self::Failure(record) => Some(TagTime::Until(record.until)),
             Self::ApprovedDeletion { started_at: at, .. }

@@ -160,7 +160,7 @@ fn examples(prefix: &str) -> Vec<String> {
         )
         .tag(prefix),
         LimitReset { at }.tag(prefix),
-        TakeOut { at, is_of_base: true }.tag(prefix),
+        DetachRecord { at, is_of_base: true }.tag(prefix),
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         format!("dropscale-failed:{prefix}:finish:5:65:185:2:refused:delete:7-9:422:It_is_locked"),
@@ -205,7 +205,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Waiting(person) => person.tag(prefix),
             TagValue::LearnedLimit(limit) => limit.tag(prefix),
             TagValue::LimitReset(reset) => reset.tag(prefix),
-            TagValue::TakeOut(take_out) => take_out.tag(prefix),
+            TagValue::DetachRecord(detach) => detach.tag(prefix),
             TagValue::Limits(limits) => limits.tag(prefix),
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Failure(record) => record.tag(prefix),

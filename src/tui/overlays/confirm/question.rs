@@ -90,11 +90,11 @@ impl Question {
     }
 
     /// Returns the waiting change that blocks this question. A rollback replaces such a change, and
-    /// every droplet has room for one take-out.
+    /// every droplet has room for one detach.
     fn blocked_by<'a>(&self, context: &Context<'a>) -> Option<&'a WaitingChange> {
         let cluster = context.cluster;
         match self {
-            Self::Operate(Change::Detach(id)) => cluster.waiting_take_out(*id),
+            Self::Operate(Change::Detach(id)) => cluster.waiting_detach(*id),
             Self::Operate(change) if change.kind().needs_no_lock() || change.is_rollback() => None,
             Self::Operate(_) | Self::Replace(_) | Self::Series(_) | Self::Withdraw => {
                 cluster.waiting_change()

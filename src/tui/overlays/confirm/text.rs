@@ -57,7 +57,7 @@ pub(super) fn explain_waiting(change: &WaitingChange, context: &Context) -> Dial
     );
     let cluster = context.settings.cluster;
     let withdraw = match change.taken_out() {
-        Some(droplet) => Command::WithdrawTakeOut { cluster, droplet },
+        Some(droplet) => Command::WithdrawDetach { cluster, droplet },
         None => Command::Withdraw { cluster },
     };
     let withdrawal = Some(("withdraw it", withdraw));

@@ -7,6 +7,6 @@ excuses! {
     DEAD_LOCK: 32,
     /// The API keeps a write back, or a lock stays closed because of that.
     LATE_READ: 1,
-    /// The service itself makes a step of a release. That is no excuse for a take-out.
+    /// The service itself makes a step of a release. That is no excuse for a detach.
     RELEASE_STEP_OF_SERVICE: 242,
 }

@@ -6,7 +6,7 @@
 use super::day::{Day, Emergency};
 use super::excuses;
 
-const LONGEST_TAKE_OUT_S: usize = 30;
+const LONGEST_DETACH_S: usize = 30;
 const LONGEST_WAIT_OF_SCALE_UP_S: usize = 90;
 
 /// What was in the way during one second of waiting.
@@ -32,7 +32,7 @@ pub fn check(day: &Day, facts: &Facts) -> Result<(), String> {
     let (name, longest_s) = if is_rush {
         ("scale-up", LONGEST_WAIT_OF_SCALE_UP_S)
     } else {
-        ("take-out", LONGEST_TAKE_OUT_S)
+        ("detach", LONGEST_DETACH_S)
     };
     if !facts.is_answered {
         return Err(format!("the {name} has not happened, or was undone"));

@@ -94,7 +94,7 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
 
     bench.world.with(|world| {
         let is_answered = match answer {
-            Answer::TakeOut(id) => !is_listed(id, world),
+            Answer::Detach(id) => !is_listed(id, world),
             Answer::Addition => true,
             Answer::Nothing => false,
         };
@@ -105,7 +105,7 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
 }
 
 enum Answer {
-    TakeOut(u64),
+    Detach(u64),
     Addition,
     Nothing,
 }
@@ -302,14 +302,14 @@ impl<'a> Stage<'a> {
         self.note("the emergency starts");
         let answer = match self.day.emergency {
             Emergency::Rush => self.rush().await,
-            Emergency::Detach | Emergency::Key => Box::pin(self.take_out()).await,
+            Emergency::Detach | Emergency::Key => Box::pin(self.detach()).await,
         };
         self.note("the emergency has ended");
         answer
     }
 
     /// Takes out the oldest clone that gets requests, and that no work has touched yet.
-    async fn take_out(&self) -> Answer {
+    async fn detach(&self) -> Answer {
         let victim = self.bench.world.with(|world| {
             let is_untouched =
                 |it: &&Droplet| !has_operation(it) && !has_tag(it, &["dropscale-rolling"]);
@@ -333,7 +333,7 @@ impl<'a> Stage<'a> {
             !is_listed(victim, world)
         });
         tokio::join!(person, onlooker);
-        Answer::TakeOut(victim)
+        Answer::Detach(victim)
     }
 
     /// Keeps every droplet nearly full, however many the work adds, until the service requests one.

@@ -109,7 +109,7 @@ impl DropletWork<'_> {
         for tag in requests {
             run.attempt_without_lock(run.lock.cloud.delete_tag(&tag)).await;
         }
-        if shows_take_out(run, &acquired?) {
+        if shows_detach(run, &acquired?) {
             forget_undone_writes(run, second).await;
         }
 
@@ -184,10 +184,10 @@ async fn ask_for_turn(run: &Run, lease: &Lease) -> String {
 }
 
 /// Returns true if a droplet was detached during this operation.
-fn shows_take_out(run: &Run, base_tags: &[String]) -> bool {
+fn shows_detach(run: &Run, base_tags: &[String]) -> bool {
     let started_at = run.progress.started_at();
     let mut tags = base_tags.iter().filter_map(|tag| Tag::of(&run.spec.clone_prefix, tag));
-    tags.any(|tag| matches!(tag.value, TagValue::TakeOut(it) if it.at >= started_at))
+    tags.any(|tag| matches!(tag.value, TagValue::DetachRecord(it) if it.at >= started_at))
 }
 
 /// Stops expecting this operation's tags on a droplet that `detach` has taken over. `detach`

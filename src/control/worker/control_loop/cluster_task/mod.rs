@@ -291,7 +291,7 @@ impl<'a> ClusterTask<'a> {
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
             Command::Resize { resize: None, .. } => self.withdraw(Lane::Resize),
             Command::Withdraw { .. } => self.withdraw(Lane::Change),
-            Command::WithdrawTakeOut { droplet, .. } => self.withdraw_take_out(droplet),
+            Command::WithdrawDetach { droplet, .. } => self.withdraw_detach(droplet),
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::Series { confirmed, .. } => self.start_series(&confirmed),
             Command::StopSeries { .. } => self.halt_series(),

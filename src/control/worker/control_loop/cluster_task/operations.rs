@@ -16,7 +16,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
-use crate::control::worker::control_loop::start_time::RunningTakeOut;
+use crate::control::worker::control_loop::start_time::RunningDetach;
 use crate::control::worker::control_loop::state::ClusterState;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::runner::Cancellation;
@@ -132,7 +132,7 @@ impl ClusterTask<'_> {
 
         if let Some(droplet) = droplet {
             self.changes.ignore(droplet);
-            self.state.workload.take_outs.push(RunningTakeOut { droplet, task });
+            self.state.workload.detaches.push(RunningDetach { droplet, task });
         }
     }
 
@@ -173,7 +173,7 @@ impl ClusterTask<'_> {
         &mut self,
         result: Result<Result<OperationState, JoinError>, JoinError>,
     ) {
-        self.state.workload.take_outs.retain(|take_out| !take_out.task.is_finished());
+        self.state.workload.detaches.retain(|detach| !detach.task.is_finished());
         match result {
             Ok(Ok(operation)) => {
                 self.state.workload.checks.retain(|check| check.nonce != operation.nonce);

@@ -64,8 +64,8 @@ impl ClusterTask<'_> {
         self.carry_out(action);
     }
 
-    pub(super) fn withdraw_take_out(&mut self, id: DropletId) {
-        match self.inbox.queue.take_out_of(id).map(|entry| entry.lane) {
+    pub(super) fn withdraw_detach(&mut self, id: DropletId) {
+        match self.inbox.queue.detach_of(id).map(|entry| entry.lane) {
             Some(lane) => self.withdraw(lane),
             None => self.log(too_late()),
         }

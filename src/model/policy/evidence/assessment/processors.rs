@@ -101,8 +101,8 @@ fn incident_periods(
 ) -> Vec<RangeInclusive<Timestamp>> {
     let mut periods = diagnosis.visitors.troubled_periods.clone();
     let lingering_time = evidence.policy.metrics_step * LINGERING_STEPS;
-    for take_out in evidence.observation.take_outs(evidence.spec) {
-        periods.push(take_out.at..=take_out.at + lingering_time);
+    for detach in evidence.observation.detach_records(evidence.spec) {
+        periods.push(detach.at..=detach.at + lingering_time);
     }
     periods
 }

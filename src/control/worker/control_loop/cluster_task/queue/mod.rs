@@ -43,7 +43,7 @@ use crate::model::policy::Warnings;
 pub enum Lane {
     Resize,
     /// A detach. The number gives the order in which the detaches were confirmed.
-    TakeOut(u64),
+    Detach(u64),
     Change,
     Snapshot,
     /// A change other than a resize, whose operation or recovery is running.
@@ -106,7 +106,7 @@ pub struct Queue {
     /// had taken the lock first.
     pub was_locked_out: bool,
     /// How many detaches have been confirmed.
-    take_outs: u64,
+    detaches: u64,
 }
 
 impl Queue {
@@ -144,8 +144,8 @@ impl Queue {
         } else if change.resize().is_some() {
             (Lane::Resize, Wait::Turn)
         } else if change.taken_out().is_some() {
-            self.take_outs += 1;
-            (Lane::TakeOut(self.take_outs), Wait::Turn)
+            self.detaches += 1;
+            (Lane::Detach(self.detaches), Wait::Turn)
         } else {
             (Lane::Change, Wait::Turn)
         };
@@ -268,11 +268,8 @@ impl Queue {
 
     /// Removes a detach from the queue once it runs in its own task, which waits for the lock
     /// itself.
-    pub fn continue_beside(&mut self, take_out: &Operation) {
-        if self
-            .entries
-            .get(&Lane::Started)
-            .is_some_and(|it| it.change.operation() == Some(take_out))
+    pub fn continue_beside(&mut self, detach: &Operation) {
+        if self.entries.get(&Lane::Started).is_some_and(|it| it.change.operation() == Some(detach))
         {
             self.entries.remove(&Lane::Started);
         }
@@ -313,7 +310,7 @@ impl Queue {
         let loser = started.filter(|it| was_locked_out && it.change.may_wait());
         self.was_locked_out = loser.is_some();
         let entry = loser?;
-        let is_taken_out = entry.change.droplet().and_then(|id| self.take_out_of(id)).is_some();
+        let is_taken_out = entry.change.droplet().and_then(|id| self.detach_of(id)).is_some();
         if is_taken_out || self.entries.contains_key(&entry.lane) {
             return Some(Action::Cancel(entry.change, Cancellation::Superseded));
         }
@@ -332,7 +329,7 @@ impl Queue {
     pub fn give_up(&mut self, why: Cancellation) -> Vec<Action> {
         let is_lost = |lane: &Lane| match why {
             Cancellation::Reconfigured => *lane == Lane::Snapshot,
-            Cancellation::Crash => !matches!(lane, Lane::TakeOut(_) | Lane::Change),
+            Cancellation::Crash => !matches!(lane, Lane::Detach(_) | Lane::Change),
             Cancellation::CrashedOperation => *lane != Lane::Snapshot,
             _ => true,
         };
@@ -359,7 +356,7 @@ impl Queue {
     /// Returns the waiting detaches in the order of their confirmation, followed by the entry of
     /// `Lane::Change`.
     pub fn others(&self) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.entries.range(Lane::TakeOut(0)..=Lane::Change).map(|(_, entry)| entry)
+        self.entries.range(Lane::Detach(0)..=Lane::Change).map(|(_, entry)| entry)
     }
 
     /// Returns the lanes whose changes may start next, in the order in which to try them.
@@ -367,7 +364,7 @@ impl Queue {
         self.others().map(|entry| entry.lane).chain([Lane::Resize]).collect()
     }
 
-    pub fn take_out_of(&self, id: DropletId) -> Option<&Entry> {
+    pub fn detach_of(&self, id: DropletId) -> Option<&Entry> {
         self.others().find(|entry| entry.change.taken_out() == Some(id))
     }
 
@@ -390,8 +387,8 @@ impl Queue {
             _ => {}
         }
         let earlier = self.others().take_while(|entry| entry.change != *change);
-        let take_outs = earlier.filter(|it| it.lane != Lane::Change && it.is_due() && !yields(it));
-        take_outs.last().map(|entry| &entry.change)
+        let detaches = earlier.filter(|it| it.lane != Lane::Change && it.is_due() && !yields(it));
+        detaches.last().map(|entry| &entry.change)
     }
 
     /// Returns the waiting addition if a new change has to start after it. The user may have

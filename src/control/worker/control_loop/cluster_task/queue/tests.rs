@@ -11,7 +11,7 @@ use crate::model::release::{Deployment, NOT_TAKEN};
 enum Event {
     ConfirmResize,
     ConfirmChange,
-    ConfirmTakeOut,
+    ConfirmDetach,
     ConfirmRelease,
     ConfirmReleaseWithSnapshot,
     Withdraw(Lane),
@@ -32,7 +32,7 @@ enum Event {
 const EVENTS: [Event; 18] = [
     Event::ConfirmResize,
     Event::ConfirmChange,
-    Event::ConfirmTakeOut,
+    Event::ConfirmDetach,
     Event::ConfirmRelease,
     Event::ConfirmReleaseWithSnapshot,
     Event::Withdraw(Lane::Resize),
@@ -213,11 +213,11 @@ impl World {
                 let change = Change::Attach(DropletId(self.confirm(false)));
                 self.request(Operation::requested(change).into());
             }
-            Event::ConfirmTakeOut => {
+            Event::ConfirmDetach => {
                 let open_before = self.open.len();
                 let change = Change::Detach(DropletId(self.confirm(false)));
                 self.request(Operation::requested(change).into());
-                assert_eq!(self.open.len(), open_before + 1, "a take-out has cancelled a change");
+                assert_eq!(self.open.len(), open_before + 1, "a detach has cancelled a change");
             }
             Event::ConfirmRelease => {
                 let change = release(self.confirm(false), false);

@@ -13,8 +13,8 @@ const MOST_SHARES: f64 = 1.5;
 
 /// Returns when a person has taken a droplet out or removed it.
 pub(super) fn find_changes(evidence: Evidence<'_>) -> Vec<Timestamp> {
-    let take_outs = evidence.observation.take_outs(evidence.spec).into_iter();
-    let mut changes: Vec<Timestamp> = take_outs.map(|take_out| take_out.at).collect();
+    let detaches = evidence.observation.detach_records(evidence.spec).into_iter();
+    let mut changes: Vec<Timestamp> = detaches.map(|detach| detach.at).collect();
     for record in evidence.past.records {
         if record.to < record.from && record.motive() == Motive::Manual {
             changes.push(record.at);

@@ -14,14 +14,15 @@ const MAX_TAGS: usize = 5;
 
 const BASE_SUFFIX: &str = ":base";
 
+/// The tag that `detach` leaves on the base droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TakeOut {
+pub(crate) struct DetachRecord {
     pub at: Timestamp,
     /// Whether it is known that the droplet was the base droplet.
     pub is_of_base: bool,
 }
 
-impl TakeOut {
+impl DetachRecord {
     /// How long the tag applies, which is as far back as responses are read.
     const LIFETIME: Duration = Duration::from_hours(12);
 
@@ -49,25 +50,25 @@ impl TakeOut {
 
 impl Observation {
     /// Returns the times at which droplets were taken out and that still apply, the newest last.
-    pub(crate) fn take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
-        let mut take_outs = self.all_take_outs(spec);
-        take_outs.retain(|take_out| take_out.applies(self.at));
-        take_outs.sort_by_key(|take_out| take_out.at);
-        last(&take_outs, MAX_TAGS).to_vec()
+    pub(crate) fn detach_records(&self, spec: &ClusterSpec) -> Vec<DetachRecord> {
+        let mut records = self.all_detach_records(spec);
+        records.retain(|record| record.applies(self.at));
+        records.sort_by_key(|record| record.at);
+        last(&records, MAX_TAGS).to_vec()
     }
 
-    pub(crate) fn obsolete_take_out_tags(&self, spec: &ClusterSpec) -> Vec<String> {
-        let current = self.take_outs(spec);
-        let obsolete = self.all_take_outs(spec).into_iter().filter(|it| !current.contains(it));
-        obsolete.map(|take_out| take_out.tag(&spec.clone_prefix)).collect()
+    pub(crate) fn obsolete_detach_tags(&self, spec: &ClusterSpec) -> Vec<String> {
+        let current = self.detach_records(spec);
+        let obsolete = self.all_detach_records(spec).into_iter().filter(|it| !current.contains(it));
+        obsolete.map(|record| record.tag(&spec.clone_prefix)).collect()
     }
 
-    fn all_take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
+    fn all_detach_records(&self, spec: &ClusterSpec) -> Vec<DetachRecord> {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-        let take_outs = tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
-            TagValue::TakeOut(take_out) => Some(take_out),
+        let records = tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::DetachRecord(record) => Some(record),
             _ => None,
         });
-        take_outs.collect()
+        records.collect()
     }
 }
