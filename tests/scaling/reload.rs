@@ -21,14 +21,14 @@ use crate::release::driver::{MINUTE, cluster};
 
 /// Records the hooks that are called. Only the programs named `old` fail.
 #[derive(Debug, Default)]
-struct Witness {
+struct HookRecorder {
     /// The commands that have run, without repetitions.
     commands: Mutex<Vec<HookCommand>>,
     /// The clones whose final logs were kept.
     recorded: Mutex<Vec<String>>,
 }
 
-impl Hooks for Witness {
+impl Hooks for HookRecorder {
     fn run(&self, _: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         async { Ok(String::new()) }.boxed()
     }
@@ -50,11 +50,11 @@ impl Hooks for Witness {
     }
 }
 
-impl Witness {
+impl HookRecorder {
     fn of(bench: &mut Bench) -> Arc<Self> {
-        let witness = Arc::new(Self::default());
-        bench.hooks = Some(witness.clone());
-        witness
+        let recorder = Arc::new(Self::default());
+        bench.hooks = Some(recorder.clone());
+        recorder
     }
 
     fn commands(&self) -> Vec<HookCommand> {
@@ -85,14 +85,14 @@ impl Bench {
 /// Adds a clone, and changes the check after its first run. Returns the checks that have run.
 async fn checks_around_reload(old: HookCommand, new: Option<HookCommand>) -> Vec<HookCommand> {
     let mut bench = cluster(0, "");
-    let witness = Witness::of(&mut bench);
+    let recorder = HookRecorder::of(&mut bench);
     bench.start_with_check(old);
     let reload = async {
-        witness.wait_for_first_command().await;
+        recorder.wait_for_first_command().await;
         bench.reload(|clone, _| clone.check = new);
     };
     tokio::join!(bench.up(), reload);
-    witness.commands()
+    recorder.commands()
 }
 
 #[tokio::test(start_paused = true)]
@@ -118,61 +118,61 @@ async fn a_check_that_moves_to_this_machine_applies_to_its_next_run() {
 async fn a_clone_that_fails_a_removed_check_is_not_attached() {
     for old in [remote("old"), local("old")] {
         let mut bench = cluster(0, "");
-        let witness = Witness::of(&mut bench);
+        let recorder = HookRecorder::of(&mut bench);
         bench.start_with_check(old.clone());
         bench.reload(|clone, _| clone.check = None);
 
         let up = bench.up().await;
 
         assert!(text(&up).contains("web001 did not pass old"), "{}", text(&up));
-        assert_eq!(witness.commands(), [old]);
+        assert_eq!(recorder.commands(), [old]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_addition_that_started_without_a_check_runs_none() {
     let mut bench = cluster(0, "");
-    let witness = Witness::of(&mut bench);
+    let recorder = HookRecorder::of(&mut bench);
     bench.reload_check(remote("new"));
 
     assert_eq!(text(&bench.up().await), "web001 is serving");
-    assert_eq!(witness.commands(), []);
+    assert_eq!(recorder.commands(), []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_running_controller_checks_and_drains_with_new_commands_over_ssh() {
     let mut bench = workers(1, "target.cpu = 60");
-    let witness = Witness::of(&mut bench);
+    let recorder = HookRecorder::of(&mut bench);
     bench.down().await;
     let mut controller = bench.controller();
     bench.reload(|clone, _| {
         clone.check = Some(remote("new check"));
         clone.drain = Some(remote("new drain"));
     });
-    witness.commands.lock().unwrap().clear();
+    recorder.commands.lock().unwrap().clear();
 
     let evaluation = controller.evaluate().await.unwrap();
     controller.act(&evaluation, Arc::new(|_| {}), ready(())).await;
     sleep(MINUTE).await;
 
-    assert_eq!(witness.commands(), [remote("new check"), remote("new drain")]);
+    assert_eq!(recorder.commands(), [remote("new check"), remote("new drain")]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn record_applies_to_a_clone_that_is_failing_its_check() {
     for records in [true, false] {
         let mut bench = cluster(0, "");
-        let witness = Witness::of(&mut bench);
+        let recorder = HookRecorder::of(&mut bench);
         bench.start_with_check(local("old"));
         bench.configure().records = !records;
         let reload = async {
-            witness.wait_for_first_command().await;
+            recorder.wait_for_first_command().await;
             bench.reload(|_, policy| policy.records = records);
         };
 
         tokio::join!(bench.up(), reload);
 
-        assert_eq!(witness.recorded.lock().unwrap().len(), usize::from(records));
+        assert_eq!(recorder.recorded.lock().unwrap().len(), usize::from(records));
     }
 }
 
@@ -193,11 +193,11 @@ async fn scale_on_errors_applies_to_the_next_decision() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_is_no_longer_configured_keeps_its_last_settings() {
     let mut bench = cluster(0, "");
-    let witness = Witness::of(&mut bench);
+    let recorder = HookRecorder::of(&mut bench);
     bench.start_with_check(remote("old"));
     bench.reload_check(remote("new"));
     bench.reloaded.update(&[]);
 
     assert_eq!(text(&bench.up().await), "web001 is serving");
-    assert_eq!(witness.commands(), [remote("new")]);
+    assert_eq!(recorder.commands(), [remote("new")]);
 }

@@ -5,18 +5,20 @@ use crate::io::hook::{Hooks, check_any};
 use crate::model::cluster::{ClusterSpec, Droplet, Observation, short_list};
 use crate::model::findings::Level;
 
-/// Runs the hook once for each witness. One success is enough, because the others may be overloaded.
+/// Runs the hook once for each reference droplet. One success is enough, because the others may be
+/// overloaded.
 pub(crate) async fn try_clone_check(
     hooks: &dyn Hooks,
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> Option<Diagnosis> {
     let command = spec.clone.check.as_ref()?;
-    let witnesses = observation.witnesses(spec);
-    let droplets: Vec<&Droplet> = witnesses.iter().map(|witness| &witness.droplet).collect();
+    let reference_droplets = observation.reference_droplets(spec);
+    let droplets: Vec<&Droplet> =
+        reference_droplets.iter().map(|reference| &reference.droplet).collect();
     let error = check_any(hooks, command, droplets).await?.err()?;
 
-    let names = short_list(&witnesses, |witness| witness.droplet.name.clone());
+    let names = short_list(&reference_droplets, |reference| reference.droplet.name.clone());
     Some(Diagnosis::new(
         Level::Warning,
         Topic::Configuration,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::symptom::{Sighting, Symptom};
 use super::{RecordedCause, restore_advice};
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{Event, EventKind, Topic, Witness};
+use crate::control::worker::{Event, EventKind, EventSource, Topic};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
@@ -209,8 +209,8 @@ pub struct RecordedEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) symptom: Option<Symptom>,
     /// Whether the process made a step of a release itself or only saw it, as both may report it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) witness: Option<Witness>,
+    #[serde(rename = "witness", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<EventSource>,
     /// Unknown before 0.12.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) topic: Option<Topic>,
@@ -232,7 +232,7 @@ impl RecordedEvent {
             operation: None,
             ended: None,
             symptom: None,
-            witness: None,
+            source: None,
             topic: None,
             nonce: None,
             part_of: Vec::new(),

@@ -264,7 +264,7 @@ impl StateRecorder {
             let at = event.at.as_second();
             let droplet = event.kind.droplet().map(|id| id.0);
             let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text().plain());
-            recorded.witness = cluster.witness(event);
+            recorded.source = cluster.event_source(event);
             recorded.topic = event.topic;
             recorded.nonce.clone_from(&event.operation);
             recorded.part_of.clone_from(&event.part_of);

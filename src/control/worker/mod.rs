@@ -18,7 +18,7 @@ pub use command::{Command, ConfirmedReplacement, ConfirmedSeries};
 pub(crate) use command::{DemoCommand, WaitingChange};
 pub use control_loop::account::AccountSetup;
 pub(crate) use control_loop::event::Topic;
-pub use control_loop::event::{Event, EventKind, Witness};
+pub use control_loop::event::{Event, EventKind, EventSource};
 pub(crate) use control_loop::expected::ExpectedCluster;
 pub(crate) use control_loop::outage::Outage;
 pub(crate) use control_loop::review::{Review, Reviews, start_reviews};

@@ -100,7 +100,7 @@ pub(super) fn find_outliers<'a>(counted: &'a Counted, judge: Judge) -> Vec<&'a D
             }
             let mut own = Breakdown::empty(counted);
             own.add(droplet, counted, judge);
-            own.stands_out(&others) && has_witnesses(droplet, &cleared, judge)
+            own.stands_out(&others) && fails_while_others_log(droplet, &cleared, judge)
         };
         if suspects.iter().rev().all(stands_out) {
             break;
@@ -134,13 +134,13 @@ fn is_worse(own: &[Verdicts], others: &[Verdicts], total: Verdicts) -> bool {
 
 /// Returns false if the requests failed while the other droplets logged nothing. Those may have
 /// failed as well before a rotation, or not have existed yet.
-fn has_witnesses(droplet: &DropletLog, others: &[&DropletLog], judge: Judge) -> bool {
-    let mut witnessed = Verdicts::default();
+fn fails_while_others_log(droplet: &DropletLog, others: &[&DropletLog], judge: Judge) -> bool {
+    let mut comparable = Verdicts::default();
     for (record, request) in droplet.requests() {
         let Some(is_wrong) = judge(request) else { continue };
         if others.iter().any(|other| other.has_requests() && !other.is_silent_at(record.second)) {
-            witnessed.include(Verdicts { wrong: is_wrong.into(), all: 1 });
+            comparable.include(Verdicts { wrong: is_wrong.into(), all: 1 });
         }
     }
-    is_notable(witnessed.wrong, witnessed.all)
+    is_notable(comparable.wrong, comparable.all)
 }

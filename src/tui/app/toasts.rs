@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::App;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{
-    AppState, ClusterState, Event, EventKind, Topic, Witness, cluster_flag,
+    AppState, ClusterState, Event, EventKind, EventSource, Topic, cluster_flag,
 };
 use crate::model::cluster::{Advice, ToAdvice};
 use crate::model::findings::Level;
@@ -46,7 +46,7 @@ fn is_answer(event: &Event) -> bool {
 
 /// Returns true for an event that the headline, the Release tab or an operation tells in its own words.
 fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
-    let is_release_step = cluster.witness(event) == Some(Witness::Actor);
+    let is_release_step = cluster.event_source(event) == Some(EventSource::Actor);
     let is_in_headline = matches!(event.topic, Some(Topic::Errors | Topic::ReleaseFailure));
     let is_effect =
         matches!(event.kind, EventKind::FindingResolved { .. }) && !event.part_of.is_empty();

@@ -6,7 +6,7 @@ use super::episode::{Ending, Episode, EpisodeKind};
 use super::steps::recovered_at;
 use super::{Group, RecordedFacts};
 use crate::control::recording::Symptom;
-use crate::control::worker::{Event, EventKind, Topic, Witness};
+use crate::control::worker::{Event, EventKind, EventSource, Topic};
 use crate::model::cluster::Metric;
 use crate::model::findings::Level;
 
@@ -64,7 +64,7 @@ impl Retold {
 
         for (_, event) in &facts.recording.events {
             let is_of_episode = event.topic == Some(topic) && (from..=to).contains(&event.at);
-            if !is_of_episode || event.witness == Some(Witness::Actor) {
+            if !is_of_episode || event.source == Some(EventSource::Actor) {
                 continue;
             }
             if event.level != Level::Done {

@@ -7,7 +7,7 @@ use super::episode::{Ending, Episode, EpisodeKind};
 use super::phrase::{self, percent};
 use super::{Group, IncidentStep, RecordedFacts};
 use crate::control::recording::entry::{LaneState, ReleaseResult, time};
-use crate::control::worker::{Topic, Witness};
+use crate::control::worker::{EventSource, Topic};
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
 use crate::util::text::clean;
@@ -94,7 +94,7 @@ fn end_of_harm_or_release(facts: &RecordedFacts, episode: &Episode) -> Option<In
 /// Returns true if a process has reported its own step of a release within a period.
 fn is_reported(facts: &RecordedFacts, topic: Topic, [from, to]: [i64; 2]) -> bool {
     facts.events.iter().any(|event| {
-        let is_of_actor = event.witness != Some(Witness::Observer);
+        let is_of_actor = event.source != Some(EventSource::Observer);
         event.topic == Some(topic) && is_of_actor && (from..=to).contains(&event.at)
     })
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard, OnceCell};
 
 use super::locked;
-use crate::control::scaling::droplet::witness::Witnesses;
+use crate::control::scaling::droplet::reference_droplets::ReferenceDroplets;
 
 #[derive(Default)]
 pub struct SharedSteps {
@@ -14,7 +14,7 @@ pub struct SharedSteps {
     /// Set once the operation has tried to extend the firewalls to clones. It holds the remark
     /// about a failure.
     firewall_remark: OnceCell<Option<String>>,
-    reference_droplets: Witnesses,
+    reference_droplets: ReferenceDroplets,
     /// How long `clone.prepare` has taken on each clone where it succeeded.
     preparation_times: Mutex<Vec<Duration>>,
 }
@@ -34,7 +34,7 @@ impl SharedSteps {
     }
 
     /// Returns what `clone.check` has shown on droplets that already serve.
-    pub fn reference_droplets(&self) -> &Witnesses {
+    pub fn reference_droplets(&self) -> &ReferenceDroplets {
         &self.reference_droplets
     }
 

@@ -173,7 +173,7 @@ pub enum EventKind {
 /// How a process knows about a step of a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Witness {
+pub enum EventSource {
     /// The process has run the step itself.
     Actor,
     /// The process has seen a change that such a step would explain.
@@ -539,7 +539,7 @@ impl ClusterState {
 
     /// Returns whether this process has run the release step that an event reports, or has only
     /// observed it. Returns `None` if the event cannot be such a step.
-    pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
+    pub(crate) fn event_source(&self, event: &Event) -> Option<EventSource> {
         let is_unmanaged = |id: &DropletId| {
             let member = self.observation().and_then(|seen| seen.member(*id));
             member.is_some_and(|member| member.role == Role::Guest)
@@ -548,12 +548,12 @@ impl ClusterState {
             EventKind::OperationEnded { kind, outcome: Outcome::Done(_), .. }
                 if kind.is_of_release() =>
             {
-                Some(Witness::Actor)
+                Some(EventSource::Actor)
             }
             EventKind::DropletsAdded { droplets, .. } if droplets.iter().any(is_unmanaged) => None,
             EventKind::DropletsAdded { .. }
             | EventKind::ServingChanged { .. }
-            | EventKind::Finding { level: Level::Done, .. } => Some(Witness::Observer),
+            | EventKind::Finding { level: Level::Done, .. } => Some(EventSource::Observer),
             _ => None,
         }
     }

@@ -93,7 +93,7 @@ struct Round {
     hooks: Arc<dyn Hooks>,
     command: HookCommand,
     clones: Vec<Droplet>,
-    witnesses: Vec<Droplet>,
+    reference_droplets: Vec<Droplet>,
     /// Whether a clone can be blamed for failing while a reference droplet passes. That is not so
     /// during a release, when the two may run different versions.
     can_compare: bool,
@@ -114,12 +114,12 @@ impl Round {
         let mut failing_clones = Vec::new();
 
         if !has_clone_passed || !self.clones.is_empty() {
-            let of_witnesses = self.check_witnesses().await;
-            if of_witnesses == Some(Ok(())) && self.can_compare {
+            let of_references = self.check_reference_droplets().await;
+            if of_references == Some(Ok(())) && self.can_compare {
                 failing_clones = self.confirm_failures().await;
             }
             if !has_clone_passed {
-                trial = of_witnesses;
+                trial = of_references;
             }
         }
         RoundResult { trial, failing_clones, ended_at: Instant::now() }
@@ -135,14 +135,14 @@ impl Round {
             sleep(self.pause).await;
             self.check_clones().await;
         }
-        if self.clones.is_empty() || self.check_witnesses().await != Some(Ok(())) {
+        if self.clones.is_empty() || self.check_reference_droplets().await != Some(Ok(())) {
             return Vec::new();
         }
         self.clones.iter().map(|clone| clone.id).collect()
     }
 
-    async fn check_witnesses(&self) -> Option<Result<(), HookError>> {
-        check_any(&*self.hooks, &self.command, &self.witnesses).await
+    async fn check_reference_droplets(&self) -> Option<Result<(), HookError>> {
+        check_any(&*self.hooks, &self.command, &self.reference_droplets).await
     }
 
     /// Runs the hook once on each clone, and only keeps those that fail. Returns true if any has
@@ -232,14 +232,16 @@ impl Controller {
         }
 
         let clones = observation.unchecked_clones().filter(|clone| can_be_checked(clone));
-        let witnesses = observation.witnesses(&self.spec).into_iter();
-        let witnesses = witnesses.filter(|witness| !witness.is_unchecked());
+        let reference_droplets = observation.reference_droplets(&self.spec).into_iter();
+        let reference_droplets = reference_droplets.filter(|reference| !reference.is_unchecked());
         Some(Round {
             cloud: Arc::clone(self.observer.cloud()),
             hooks: Arc::clone(&self.observer.hooks),
             command,
             clones: clones.map(|clone| clone.droplet.clone()).collect(),
-            witnesses: witnesses.map(|witness| witness.droplet.clone()).collect(),
+            reference_droplets: reference_droplets
+                .map(|reference| reference.droplet.clone())
+                .collect(),
             can_compare: observation.releasing.is_none(),
             pause: self.spec.timing.step_poll * POLLS_BETWEEN_RUNS,
         })

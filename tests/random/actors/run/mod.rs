@@ -267,8 +267,8 @@ impl RandomRun {
                     }
                 }
             });
-            let witness = Arc::clone(&checker);
-            world.after_each_call(move |call, world| lock(&witness).after_call(call, world));
+            let checker = Arc::clone(&checker);
+            world.after_each_call(move |call, world| lock(&checker).after_call(call, world));
         });
         Self { plan, clock, world, chaos, checker, workers, servers }
     }

@@ -101,7 +101,7 @@ async fn a_clone_of_autoscaling_joins_unchecked_until_it_passes_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_clone_stays_out_if_a_witness_has_ever_passed() {
+async fn a_broken_clone_stays_out_if_a_reference_droplet_has_ever_passed() {
     static RUNS: AtomicUsize = AtomicUsize::new(0);
     let overloaded: Passes = |_, it| !is_new(it) && RUNS.fetch_add(1, Ordering::Relaxed) == 20;
     let one_is_sick: Passes = |_, droplet| droplet.name == "web001";
@@ -123,7 +123,7 @@ async fn a_broken_clone_stays_out_if_another_new_one_passes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_clone_stays_out_if_no_witness_can_be_asked() {
+async fn a_broken_clone_stays_out_if_no_reference_droplet_can_be_asked() {
     let (bench, _) = with_failing_hook(0, 1, HookError::LoginPaused("refused".to_owned()));
     assert_failed(&autoscale(&bench).await, "web001 did not pass check");
 

@@ -5,15 +5,15 @@ use super::{
     ClusterSpec, DropletId, Health, Member, Observation, ReleaseState, Role, UNCHECKED_TAG,
 };
 
-/// More witnesses would take longer to fail than a new clone does.
-const MAX_WITNESSES: usize = 3;
+/// More reference droplets would take longer to fail than a new clone does.
+const MAX_REFERENCE_DROPLETS: usize = 3;
 
 /// What this process has learned by running `clone.check` on droplets that already serve. No tag stores
 /// it, because it is outdated within minutes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HookResults {
     pub trial: HookTrial,
-    /// The unchecked clones that keep failing the hook while a witness passes it.
+    /// The unchecked clones that keep failing the hook while a reference droplet passes it.
     pub failing_clones: Vec<DropletId>,
 }
 
@@ -39,14 +39,14 @@ impl Member {
 impl Observation {
     /// Returns the serving droplets on which `clone.check` should pass: the oldest ones of the version in
     /// use. Unhealthy droplets come last, but count, because an overload makes all of them unhealthy.
-    pub(crate) fn witnesses(&self, spec: &ClusterSpec) -> Vec<&Member> {
+    pub(crate) fn reference_droplets(&self, spec: &ClusterSpec) -> Vec<&Member> {
         // Without a load balancer, the hook is the health check of all droplets anyway.
         if !spec.has_load_balancer() {
             return Vec::new();
         }
 
         let in_use = self.version_in_use(spec).ok().map(|version| version.image);
-        let mut witnesses: Vec<&Member> = self
+        let mut reference_droplets: Vec<&Member> = self
             .members
             .iter()
             .filter(|member| member.is_in_rotation() && member.role != Role::Guest)
@@ -55,21 +55,22 @@ impl Observation {
         // After a finished release, only the bad version can show a rollback that the hook never passes.
         let is_rollback = self.releasing.is_some()
             && self.release.as_ref().is_some_and(|it| it.state == ReleaseState::Rejected);
-        if !is_rollback || witnesses.iter().any(has_version) {
-            witnesses.retain(has_version);
+        if !is_rollback || reference_droplets.iter().any(has_version) {
+            reference_droplets.retain(has_version);
         }
-        witnesses.sort_by_key(|it| {
+        reference_droplets.sort_by_key(|it| {
             (it.health == Health::Unhealthy, it.is_unchecked(), it.droplet.created_at)
         });
-        witnesses.truncate(MAX_WITNESSES);
-        witnesses
+        reference_droplets.truncate(MAX_REFERENCE_DROPLETS);
+        reference_droplets
     }
 
     pub(crate) fn unchecked_clones(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.is_unchecked())
     }
 
-    /// Returns the unchecked clones that keep failing `clone.check` while a witness passes it.
+    /// Returns the unchecked clones that keep failing `clone.check` while a reference droplet
+    /// passes it.
     pub(crate) fn clones_failing_hook(&self) -> impl Iterator<Item = &Member> {
         let failing = &self.hook_results.failing_clones;
         self.unchecked_clones().filter(|clone| failing.contains(&clone.droplet.id))

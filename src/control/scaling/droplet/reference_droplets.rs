@@ -1,12 +1,14 @@
 //! Keeps a `clone.check` that cannot pass, because of a typo or a firewall, from blocking growth.
 //!
-//! While a new clone is checked, the hook also runs on the *witnesses*: a few droplets that already serve.
-//! If it never passes for any of them, its failure says nothing about the clone. A clone of autoscaling or
-//! of a rollback then joins unchecked, and `controller::hook_watch` repeats the hook on it. Any other clone
-//! fails, because a person reads that result.
+//! While a new clone is checked, the hook also runs on the *reference droplets*: a few droplets
+//! that already serve. If it never passes for any of them, its failure says nothing about the
+//! clone. A clone of autoscaling or of a rollback then joins unchecked, and
+//! `controller::hook_watch` repeats the hook on it. Any other clone fails, because a person reads
+//! that result.
 //!
-//! The witnesses are asked from the start, because the clone's application may take the database's last
-//! connections. They are asked again and again, because an overloaded droplet only passes now and then.
+//! The reference droplets are asked from the start, because the clone's application may take the
+//! database's last connections. They are asked again and again, because an overloaded droplet only
+//! passes now and then.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -27,12 +29,13 @@ use crate::model::cluster::{
 };
 use crate::model::release::Rollout;
 
-/// What `clone.check` has shown on the witnesses. All clones of an operation share that.
+/// What `clone.check` has shown on the reference droplets. All clones of an operation share that.
 #[derive(Debug, Default)]
-pub struct Witnesses {
-    /// Held during each round of runs, so that many clones put no more load on the witnesses than one.
+pub struct ReferenceDroplets {
+    /// Held during each round of runs, so that many clones put no more load on the reference
+    /// droplets than one.
     turn: AsyncMutex<()>,
-    /// The witnesses for which the hook has failed.
+    /// The reference droplets for which the hook has failed.
     failed: Mutex<BTreeSet<DropletId>>,
     /// Whether the hook has passed for any droplet, which may be a new clone.
     has_hook_passed: AtomicBool,
@@ -40,7 +43,7 @@ pub struct Witnesses {
     has_excused_clone: AtomicBool,
 }
 
-impl Witnesses {
+impl ReferenceDroplets {
     /// Returns true if a clone has failed the hook, and that says nothing about its version.
     pub fn have_excused_clone(&self) -> bool {
         self.has_excused_clone.load(Ordering::Relaxed)
@@ -50,11 +53,11 @@ impl Witnesses {
         self.has_hook_passed.load(Ordering::Relaxed)
     }
 
-    fn have_all_failed(&self, witnesses: &[&Member]) -> bool {
+    fn have_all_failed(&self, reference_droplets: &[&Member]) -> bool {
         let failed = locked(&self.failed);
         !self.has_hook_passed()
-            && !witnesses.is_empty()
-            && witnesses.iter().all(|witness| failed.contains(&witness.droplet.id))
+            && !reference_droplets.is_empty()
+            && reference_droplets.iter().all(|reference| failed.contains(&reference.droplet.id))
     }
 }
 
@@ -70,7 +73,7 @@ pub async fn wait_for_login(
     }
 
     let Some(observation) = work.run.reader.last().await else { return wait.await };
-    match beside_witnesses(work.run, &observation, wait).await {
+    match beside_reference_droplets(work.run, &observation, wait).await {
         Err(stop) => excuse(work, clone, &observation, stop).await.map(Some),
         remark => remark,
     }
@@ -87,48 +90,48 @@ pub async fn check_new_clone(
     }
 
     let check = Box::pin(check::run_check(work, clone, IfUnrunnable::Fail));
-    if let Err(stop) = beside_witnesses(work.run, observation, check).await {
+    if let Err(stop) = beside_reference_droplets(work.run, observation, check).await {
         return excuse(work, clone, observation, stop).await.map(Some);
     }
     work.run.shared.reference_droplets().has_hook_passed.store(true, Ordering::Relaxed);
     Ok(None)
 }
 
-async fn beside_witnesses<T>(
+async fn beside_reference_droplets<T>(
     run: &Run,
     observation: &Observation,
     check: impl Future<Output = T>,
 ) -> T {
-    let witnesses = observation.witnesses(&run.spec);
+    let reference_droplets = observation.reference_droplets(&run.spec);
     tokio::select! {
         biased;
         result = check => result,
-        never = Box::pin(keep_asking(run, &witnesses)) => match never {},
+        never = Box::pin(keep_asking(run, &reference_droplets)) => match never {},
     }
 }
 
-async fn keep_asking(run: &Run, witnesses: &[&Member]) -> Infallible {
-    while !witnesses.is_empty() && !run.shared.reference_droplets().has_hook_passed() {
+async fn keep_asking(run: &Run, reference_droplets: &[&Member]) -> Infallible {
+    while !reference_droplets.is_empty() && !run.shared.reference_droplets().has_hook_passed() {
         let _turn = run.shared.reference_droplets().turn.lock().await;
-        for witness in witnesses {
+        for reference in reference_droplets {
             if run.shared.reference_droplets().has_hook_passed() {
                 break;
             }
-            ask(run, &witness.droplet).await;
+            ask(run, &reference.droplet).await;
             sleep(PAUSE).await;
         }
     }
     pending().await
 }
 
-async fn ask(run: &Run, witness: &Droplet) {
+async fn ask(run: &Run, reference: &Droplet) {
     let Some(command) = run.check_command() else { return };
-    match run.hooks.run_for(CloneCall::check(command, witness)).await.result {
+    match run.hooks.run_for(CloneCall::check(command, reference)).await.result {
         Ok(()) => run.shared.reference_droplets().has_hook_passed.store(true, Ordering::Relaxed),
-        // No login was attempted, so nothing is known about the witness.
+        // No login was attempted, so nothing is known about the reference droplet.
         Err(HookError::LoginPaused(_)) => {}
         Err(_) => {
-            locked(&run.shared.reference_droplets().failed).insert(witness.id);
+            locked(&run.shared.reference_droplets().failed).insert(reference.id);
         }
     }
 }
@@ -146,21 +149,21 @@ async fn excuse(
         return Err(stop);
     }
 
-    // A short `timing.health` can be over before a slow hook has run on each witness.
-    let witnesses = observation.witnesses(&run.spec);
-    for witness in &witnesses {
+    // A short `timing.health` can be over before a slow hook has run on each reference droplet.
+    let reference_droplets = observation.reference_droplets(&run.spec);
+    for reference in &reference_droplets {
         let has_failed =
-            locked(&run.shared.reference_droplets().failed).contains(&witness.droplet.id);
+            locked(&run.shared.reference_droplets().failed).contains(&reference.droplet.id);
         if !has_failed && !run.shared.reference_droplets().has_hook_passed() {
-            ask(run, &witness.droplet).await;
+            ask(run, &reference.droplet).await;
         }
     }
-    if !run.shared.reference_droplets().have_all_failed(&witnesses) {
+    if !run.shared.reference_droplets().have_all_failed(&reference_droplets) {
         return Err(stop);
     }
 
     run.shared.reference_droplets().has_excused_clone.store(true, Ordering::Relaxed);
-    let names = short_list(&witnesses, |witness| witness.droplet.name.clone());
+    let names = short_list(&reference_droplets, |reference| reference.droplet.name.clone());
     let why = format!("`clone.check` also fails for {names}");
     if !may_join_unchecked(run, clone, observation) {
         return Err(stop.and(format!("{why}, so check the hook and the firewalls")));
