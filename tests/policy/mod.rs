@@ -12,9 +12,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use dropscale::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, Health, Image, LoadBalancer,
-    Marker, Member, Membership, Metric, Nonce, Observation, OperationTag, Reading, Role, Size,
-    ToAdvice,
+    ClusterSpec, CooldownTag, Droplet, DropletId, DropletStatus, FailureClass, Health, Image,
+    LoadBalancer, Member, Membership, Metric, Nonce, Observation, OperationTag, Reading, Role,
+    Size, ToAdvice,
 };
 use dropscale::policy::{Policy, Reason, ScalingAction, decide};
 use dropscale::scaling::{Change, PlanOptions, Refusal, Selection};
@@ -318,7 +318,7 @@ fn a_wait_that_is_not_over_has_at_least_one_second_left() {
 fn just_scaled(droplets: usize) -> Observation {
     let mut seen = cluster(&vec![None; droplets]);
     seen.members.iter_mut().for_each(|member| member.last_sample = Some(at(-60)));
-    seen.markers = vec![Marker { at: at(-30) }];
+    seen.cooldown_tags = vec![CooldownTag { at: at(-30) }];
     seen
 }
 

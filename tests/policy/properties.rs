@@ -1,7 +1,7 @@
 //! What is true for decisions and plans of any cluster.
 
 use dropscale::cluster::{
-    DropletStatus, Health, Lock, Marker, Nonce, Observation, OperationTag, PROTECT_TAG, Role,
+    CooldownTag, DropletStatus, Health, Lock, Nonce, Observation, OperationTag, PROTECT_TAG, Role,
 };
 use dropscale::policy::{Policy, Reason, ScalingAction, decide};
 use dropscale::scaling::{Change, PlanOptions, Selection};
@@ -16,7 +16,7 @@ fn reading() -> impl Strategy<Value = Option<(f64, f64)>> {
 fn any_cluster() -> impl Strategy<Value = Observation> {
     let flags = prop::collection::vec((reading(), 0..12_u8), 1..9);
     (flags, prop::option::of(-300..300_i64), prop::option::of(-2000..10_i64)).prop_map(
-        |(members, marker, claim)| {
+        |(members, cooldown_tag, claim)| {
             let mut seen =
                 cluster(&members.iter().map(|(reading, _)| *reading).collect::<Vec<_>>());
             let operation = OperationTag { at: at(-30), nonce: Nonce::new(3) };
@@ -43,7 +43,8 @@ fn any_cluster() -> impl Strategy<Value = Observation> {
                     _ => {}
                 }
             }
-            seen.markers = marker.map(|second| Marker { at: at(second) }).into_iter().collect();
+            seen.cooldown_tags =
+                cooldown_tag.map(|second| CooldownTag { at: at(second) }).into_iter().collect();
             seen.locks =
                 claim.map(|second| Lock::new(at(second), Nonce::new(9))).into_iter().collect();
             seen

@@ -1,7 +1,7 @@
 //! Decisions by thresholds: one droplet at a time.
 
 use dropscale::cluster::{
-    Backoff, DropletStatus, FailureClass, Health, Lock, Marker, Metric, Nonce, Observation,
+    Backoff, CooldownTag, DropletStatus, FailureClass, Health, Lock, Metric, Nonce, Observation,
     OperationTag, PROTECT_TAG, Reading, Role,
 };
 use dropscale::policy::{ScalingAction, decide};
@@ -90,23 +90,23 @@ const CASES: &[Case] = &[
     (
         "the cooldown delays scaling",
         &[0.9],
-        |s| s.markers = vec![Marker { at: at(-50) }],
+        |s| s.cooldown_tags = vec![CooldownTag { at: at(-50) }],
         ScalingAction::Up,
         ScalingAction::NoChange,
         "cooling down, 1m 10s left",
     ),
     (
-        "a marker in the future is ignored",
+        "a cooldown tag in the future is ignored",
         &[0.9],
-        |s| s.markers = vec![Marker { at: at(5000) }],
+        |s| s.cooldown_tags = vec![CooldownTag { at: at(5000) }],
         ScalingAction::Up,
         ScalingAction::Up,
         "is above 0.70",
     ),
     (
-        "the newest marker counts",
+        "the newest cooldown tag counts",
         &[0.9],
-        |s| s.markers = vec![Marker { at: at(-500) }, Marker { at: at(-20) }],
+        |s| s.cooldown_tags = vec![CooldownTag { at: at(-500) }, CooldownTag { at: at(-20) }],
         ScalingAction::Up,
         ScalingAction::NoChange,
         "1m 40s left",

@@ -86,7 +86,7 @@ async fn a_version_that_works_replaces_all_clones() {
     check(&bench, &look(&bench).await.unwrap(), ReleaseState::Accepted, new, "works");
     let extremes = (extremes.0.load(Ordering::Relaxed), extremes.1.load(Ordering::Relaxed));
     assert_eq!(extremes, (3, 4), "always as many serving as before, and one more at a time");
-    assert_eq!(bench.markers(), [], "no cooldown");
+    assert_eq!(bench.cooldown_tags(), [], "no cooldown");
     // From now on every machine creates the new version.
     bench.up().await;
     assert_eq!(images(&bench), [new; 3]);

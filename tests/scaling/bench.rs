@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{
-    CloneSpec, ClusterSpec, Lock, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG,
+    CloneSpec, ClusterSpec, CooldownTag, Lock, Metric, Nonce, Observation, OperationTag,
+    PROTECT_TAG,
 };
 use dropscale::config::{ClusterConfig, ReloadedSettings};
 use dropscale::io::hook::Hooks;
@@ -228,7 +229,7 @@ impl Bench {
         self.world.with(|world| world.droplets_tagged("web").len())
     }
 
-    /// The tags of operations in the account, without markers.
+    /// The tags of operations in the account, without cooldown tags.
     pub fn traces(&self) -> Vec<String> {
         let is_ours = |tag: &str| tag.starts_with("dropscale:") && tag != OWNERSHIP;
         self.world.with(|w| {
@@ -243,9 +244,9 @@ impl Bench {
         })
     }
 
-    pub fn markers(&self) -> Vec<Marker> {
+    pub fn cooldown_tags(&self) -> Vec<CooldownTag> {
         self.world.with(|w| {
-            w.tags().into_iter().filter_map(|(tag, _)| Marker::parse("web", tag)).collect()
+            w.tags().into_iter().filter_map(|(tag, _)| CooldownTag::parse("web", tag)).collect()
         })
     }
 

@@ -1,9 +1,10 @@
-//! Several controllers on one cluster. One of them may be `scale.go`, which knows only the marker.
+//! Several controllers on one cluster. One of them may be `scale.go`, which knows only the cooldown
+//! tag.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{Lock, Marker, Nonce, Pause};
+use dropscale::cluster::{CooldownTag, Lock, Nonce, Pause};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
     Change, Kind, OperationState, Outcome, Refusal, Selection, has_unfinished,
@@ -55,9 +56,9 @@ async fn three_simultaneous_manual_operations_respect_the_maximum() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_marker_of_scale_go_is_respected() {
+async fn the_cooldown_tag_of_scale_go_is_respected() {
     let bench = Bench::new(FAST);
-    bench.tag_base(&Marker { at: Timestamp::from_second(EPOCH - 20).unwrap() }.tag("web"));
+    bench.tag_base(&CooldownTag { at: Timestamp::from_second(EPOCH - 20).unwrap() }.tag("web"));
     let cloud = bench.cloud(1);
     let operation = bench
         .scaler(&cloud)
@@ -68,9 +69,9 @@ async fn the_marker_of_scale_go_is_respected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fault_20_a_marker_in_the_future_is_ignored_and_deleted() {
+async fn fault_20_a_cooldown_tag_in_the_future_is_ignored_and_deleted() {
     let bench = Bench::new(FAST);
-    bench.tag_base(&Marker { at: Timestamp::from_second(EPOCH + 86_400).unwrap() }.tag("web"));
+    bench.tag_base(&CooldownTag { at: Timestamp::from_second(EPOCH + 86_400).unwrap() }.tag("web"));
     let cloud = bench.cloud(1);
     let operation = bench
         .scaler(&cloud)
@@ -78,7 +79,11 @@ async fn fault_20_a_marker_in_the_future_is_ignored_and_deleted() {
         .await;
     assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     bench.settle().await;
-    assert_eq!(bench.markers(), [], "the one in the future and the one that is over are gone");
+    assert_eq!(
+        bench.cooldown_tags(),
+        [],
+        "the one in the future and the one that is over are gone"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,7 +165,7 @@ async fn only_manual_operations_start_during_a_pause_that_lists_do_not_show_yet(
         let operation = run(automatic(change.clone())).await;
         assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
         assert_eq!(
-            (bench.names().len(), bench.creates(), bench.markers()),
+            (bench.names().len(), bench.creates(), bench.cooldown_tags()),
             (3, 0, Vec::new()),
             "{change:?}"
         );
@@ -174,9 +179,9 @@ async fn only_manual_operations_start_during_a_pause_that_lists_do_not_show_yet(
 #[tokio::test(start_paused = true)]
 async fn a_pause_stops_an_automatic_operation_before_its_first_change() {
     let bench = Bench::new(&format!("{FAST}\nlatency = {{ min = \"20ms\", max = \"400ms\" }}"));
-    let is_marker = |change: &String| change.contains("/v2/tags/scaling-web-");
+    let is_cooldown_tag = |change: &String| change.contains("/v2/tags/scaling-web-");
     let pause = async {
-        while !bench.mutations().iter().any(is_marker) {
+        while !bench.mutations().iter().any(is_cooldown_tag) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         bench.tag_base(&Pause { until: Timestamp::from_second(EPOCH + 7200).unwrap() }.tag("web"));
@@ -186,7 +191,7 @@ async fn a_pause_stops_an_automatic_operation_before_its_first_change() {
     let up = scaler.operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}));
     let (up, ()) = tokio::join!(up, pause);
     assert!(matches!(up.outcome, Some(Outcome::Refused(_))), "{up:#?}");
-    assert_eq!((bench.creates(), bench.markers()), (0, Vec::new()));
+    assert_eq!((bench.creates(), bench.cooldown_tags()), (0, Vec::new()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dropscale::cluster::Marker;
+use dropscale::cluster::CooldownTag;
 use dropscale::scaling::{Change, OperationState, Outcome, PlanOptions, Selection};
 use dropscale::simulator::{ApiError, ApiFault};
 use jiff::Timestamp;
@@ -14,8 +14,8 @@ use crate::sample::{pairs, sample};
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
-fn marker(seconds_ago: i64) -> String {
-    Marker { at: Timestamp::from_second(EPOCH - seconds_ago).unwrap() }.tag("web")
+fn cooldown_tag(seconds_ago: i64) -> String {
+    CooldownTag { at: Timestamp::from_second(EPOCH - seconds_ago).unwrap() }.tag("web")
 }
 
 async fn automatic_up(bench: &Bench) -> OperationState {
@@ -27,11 +27,11 @@ async fn automatic_up(bench: &Bench) -> OperationState {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fault_19_all_markers_are_read() {
+async fn fault_19_all_cooldown_tags_are_read() {
     let bench = Bench::new(FAST);
     // The first one has expired and must not hide the second.
-    bench.tag_base(&marker(3000));
-    bench.tag_base(&marker(20));
+    bench.tag_base(&cooldown_tag(3000));
+    bench.tag_base(&cooldown_tag(20));
     let operation = automatic_up(&bench).await;
     assert!(matches!(operation.outcome, Some(Outcome::Refused(_))), "{operation:#?}");
     assert_eq!(bench.mutations(), [""; 0]);
@@ -54,7 +54,7 @@ async fn fault_22_a_crash_at_any_request_neither_loses_the_lock_nor_leaves_a_tag
             assert!(matches!(next.outcome, Some(Outcome::Refused(_))), "{context}: {next:#?}");
             bench.settle().await;
             bench.check_settled(&context);
-            assert_eq!(bench.markers(), [], "{context}");
+            assert_eq!(bench.cooldown_tags(), [], "{context}");
         }
     }
 }
@@ -62,7 +62,7 @@ async fn fault_22_a_crash_at_any_request_neither_loses_the_lock_nor_leaves_a_tag
 /// A cluster that is cooling down.
 fn locked() -> Bench {
     let bench = Bench::new(FAST);
-    bench.tag_base(&marker(20));
+    bench.tag_base(&cooldown_tag(20));
     bench
 }
 
@@ -106,10 +106,13 @@ async fn fault_24_a_failed_operation_does_not_start_a_cooldown() {
         bench.mutations().iter().any(|m| m.starts_with("POST /v2/tags/scaling-web-")),
         "it was marked"
     );
-    assert_eq!(bench.markers(), []);
+    assert_eq!(bench.cooldown_tags(), []);
     bench.world.with(dropscale::simulator::World::clear_injection);
     tokio::time::sleep(bench.spec.timing.backoff).await;
-    assert!(begun.elapsed() < bench.policy.scaling_interval * 3 / 4, "a marker would still hold");
+    assert!(
+        begun.elapsed() < bench.policy.scaling_interval * 3 / 4,
+        "a cooldown tag would still hold"
+    );
     let done = automatic_up(&bench).await;
     assert!(matches!(done.outcome, Some(Outcome::Done(_))), "{done:#?}");
 }

@@ -262,7 +262,7 @@ async fn an_operation_interrupted_during_the_create_request_keeps_its_lock() {
     });
     let up = scaler.operate(bench.observer(&cloud), by_hand(Change::Up(1)), Arc::new(|_| {})).await;
     assert!(matches!(up.outcome, Some(Outcome::Failed(_))), "{up:#?}");
-    assert_eq!((bench.creates(), bench.markers().len()), (1, 1));
+    assert_eq!((bench.creates(), bench.cooldown_tags().len()), (1, 1));
     // Lists may not show the droplet yet, so nobody may create another one.
     let next = bench.up().await;
     assert!(matches!(next.outcome, Some(Outcome::Refused(_))), "{next:#?}");

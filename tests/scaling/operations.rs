@@ -18,12 +18,12 @@ fn text(outcome: Option<&Outcome>) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn up_adds_a_serving_clone_and_leaves_only_the_marker() {
+async fn up_adds_a_serving_clone_and_leaves_only_the_cooldown_tag() {
     let bench = Bench::new(FAST);
     let operation = bench.up().await;
     assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     assert_eq!(bench.names(), ["web001", "web002"]);
-    assert_eq!(bench.markers().len(), 1);
+    assert_eq!(bench.cooldown_tags().len(), 1);
     bench.check_settled("up");
 }
 
@@ -40,7 +40,10 @@ async fn clone_names_may_contain_dashes() {
         .scaler(&cloud)
         .operate(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {}))
         .await;
-    assert!(text(next.outcome.as_ref()).contains("cooling down"), "the marker is read: {next:#?}");
+    assert!(
+        text(next.outcome.as_ref()).contains("cooling down"),
+        "the cooldown tag is read: {next:#?}"
+    );
     assert!(bench.down().await.outcome.is_some_and(|outcome| outcome.is_done()));
     assert_eq!(names(), ["web-base", "web-002"], "the other one is not behind the load balancer");
 }
@@ -129,7 +132,7 @@ async fn a_droplet_that_never_becomes_active_is_removed_again() {
     assert_eq!(bench.names(), ["web001"]);
     let backoffs = bench.traces();
     assert!(backoffs.len() == 1 && backoffs[0].ends_with(":1:boot"), "{backoffs:?}");
-    assert_eq!(bench.markers(), [], "the cooldown is not used up by what was undone");
+    assert_eq!(bench.cooldown_tags(), [], "the cooldown is not used up by what was undone");
 }
 
 #[tokio::test(start_paused = true)]
@@ -195,7 +198,7 @@ async fn a_rejected_create_request_is_retried_after_the_backoff() {
     for (bench, class) in [(limited, FailureClass::Limit), (unavailable, FailureClass::Refused)] {
         let operation = bench.up().await;
         assert!(matches!(operation.outcome, Some(Outcome::Failed(_))), "{operation:#?}");
-        assert_eq!(bench.markers(), []);
+        assert_eq!(bench.cooldown_tags(), []);
         bench.check_settled("refused");
         let seen = bench.look().await;
         let (backoff, left) = seen.backoff(&bench.spec.timing).unwrap();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{ClusterSpec, Health, Marker, Metric, Observation, Problem};
+use dropscale::cluster::{ClusterSpec, CooldownTag, Health, Metric, Observation, Problem};
 use dropscale::model::findings::{FindingKind, findings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, ScalingAction, decide};
@@ -80,14 +80,14 @@ async fn fault_16_load_is_divided_by_the_vcpus() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fault_18_an_expired_marker_does_not_prevent_scaling() {
+async fn fault_18_an_expired_cooldown_tag_does_not_prevent_scaling() {
     let bench = Bench::new(FAST);
-    let marker = Marker { at: Timestamp::from_second(EPOCH - 3000).unwrap() }.tag("web");
-    bench.tag_base(&marker);
+    let cooldown_tag = CooldownTag { at: Timestamp::from_second(EPOCH - 3000).unwrap() }.tag("web");
+    bench.tag_base(&cooldown_tag);
     let cloud = bench.cloud(1);
     let observation = bench.observer(&cloud).read().await.unwrap();
     let over = expired_tags(&observation, &bench.spec, &bench.policy);
-    assert_eq!(over, [marker]);
+    assert_eq!(over, [cooldown_tag]);
     for _ in 0..2 {
         delete_each_tag(&*cloud, &over).await.unwrap();
     }

@@ -49,7 +49,7 @@ fn failed(operation: &OperationState) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn several_clones_are_created_in_parallel_with_one_marker() {
+async fn several_clones_are_created_in_parallel_with_one_cooldown_tag() {
     let one = bench("boot = { time = \"60s\", jitter = 0.5 }", 7);
     let started = Instant::now();
     done(&one.up().await);
@@ -74,7 +74,7 @@ async fn several_clones_are_created_in_parallel_with_one_marker() {
         started.elapsed()
     );
     assert_eq!(tags.lock().unwrap().len(), 4, "each clone has its own tag");
-    assert_eq!((bench.creates(), bench.markers().len()), (4, 1));
+    assert_eq!((bench.creates(), bench.cooldown_tags().len()), (4, 1));
     bench.check_settled("up by 4");
 }
 
@@ -112,7 +112,7 @@ async fn a_clone_joins_as_soon_as_it_is_ready_although_another_one_fails() {
     );
     assert_eq!(bench.names(), ["web001", "web002", "web004"]);
     assert_eq!(
-        (bench.markers().len(), bench.traces()),
+        (bench.cooldown_tags().len(), bench.traces()),
         (1, Vec::new()),
         "there is a cooldown, but no backoff"
     );
@@ -125,7 +125,7 @@ async fn an_operation_in_which_every_clone_fails_leaves_a_backoff() {
     let up =
         bench.controller().run(up_to_the_end(2), Arc::new(|_| {}), std::future::pending()).await;
     assert!(failed(&up).contains("web002 was removed; web003 was not healthy"), "{up:#?}");
-    assert_eq!((bench.names(), bench.markers()), (vec!["web001".to_owned()], Vec::new()));
+    assert_eq!((bench.names(), bench.cooldown_tags()), (vec!["web001".to_owned()], Vec::new()));
     assert!(
         bench.traces().len() == 1 && bench.traces()[0].ends_with(":1:health"),
         "{:?}",
@@ -198,7 +198,7 @@ async fn unhealthy_clones_are_removed_first_and_then_the_newest_one_after_anothe
     // Health is only read with the lock, so the first plan does not know it yet.
     assert!(done(&down).ends_with("were removed"), "{down:#?}");
     assert_eq!(*order.lock().unwrap(), ["web002", "web005", "web004"]);
-    assert_eq!((bench.names().len(), bench.markers().len()), (2, 1));
+    assert_eq!((bench.names().len(), bench.cooldown_tags().len()), (2, 1));
     bench.check_settled("down by 3");
 }
 

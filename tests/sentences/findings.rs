@@ -77,7 +77,7 @@ fn of_clusters() -> Vec<FindingKind> {
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::Pending },
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::MissingDenial },
         FindingKind::Firewall { name: s("web"), fault: FirewallFault::OnlyDenies },
-        FindingKind::FutureMarker { at: now() },
+        FindingKind::FutureCooldownTag { at: now() },
         FindingKind::InvalidBackoff { until: now() },
         FindingKind::Paused { remaining: MINUTES },
         FindingKind::TemporaryLimits { limits: LIMITS, until: s("Mon 18:00 UTC") },

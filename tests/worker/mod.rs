@@ -278,7 +278,7 @@ async fn other_machines_learn_that_autoscaling_was_turned_off() {
     stage.until("it is seen", is_on).await;
     stage.send(Command::Auto { cluster: 0, on: false }).await;
     let stopped = stage
-        .until("it has stopped", |c| c.observation().is_some_and(|s| !s.presences[0].is_on))
+        .until("it has stopped", |c| c.observation().is_some_and(|s| !s.scaler_heartbeats[0].is_on))
         .await;
     let texts: Vec<String> =
         stopped.findings().iter().map(|finding| finding.text().plain()).collect();

@@ -17,8 +17,8 @@ use crate::control::scaling::{Change, PlanOptions, Selection};
 use crate::control::worker::{Decided, Evaluation};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Image, LoadBalancer, LoadBalancerId,
-    Marker, Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
+    ClusterSpec, CooldownTag, Droplet, DropletId, DropletStatus, Health, Image, LoadBalancer,
+    LoadBalancerId, Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::CauseHistory;
 use crate::model::findings::findings;
@@ -189,7 +189,7 @@ fn unknown_metrics_are_listed_and_invalid() {
 #[test]
 fn metrics_are_invalid_during_the_cooldown() {
     let mut scene = Scene::new(0.5, 1200.0, 0.25);
-    scene.observation.markers.push(Marker { at: ago(20) });
+    scene.observation.cooldown_tags.push(CooldownTag { at: ago(20) });
     let document = scene.document();
     assert_eq!(document["clusterMetrics"]["valid"], false);
     assert_eq!(document["cooldownRemaining"], 100);

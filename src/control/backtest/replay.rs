@@ -13,8 +13,8 @@ use jiff::Timestamp;
 use super::traffic::{TICK, Traffic, duration};
 use super::{Bottlenecks, ReplayOutcome, cluster};
 use crate::model::cluster::{
-    CloneSpec, ClusterSpec, DropletId, Estimate, LoadSample, Marker, Metric, Observation, Price,
-    Role, Sample, Scope, Series,
+    CloneSpec, ClusterSpec, CooldownTag, DropletId, Estimate, LoadSample, Metric, Observation,
+    Price, Role, Sample, Scope, Series,
 };
 use crate::model::policy::{
     FORECAST_RANGE, ForecastMode, Past, Policy, ScalingAction, ScalingMode, Thresholds,
@@ -369,7 +369,7 @@ impl<'a> Replay<'a> {
             }
             ScalingAction::Down => self.remove(decision.change(), now),
         }
-        self.observation.markers = vec![Marker { at: now }];
+        self.observation.cooldown_tags = vec![CooldownTag { at: now }];
         true
     }
 

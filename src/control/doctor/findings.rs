@@ -78,7 +78,7 @@ fn fix_for(kind: &FindingKind) -> Option<Fix> {
         | FindingKind::Drained
         | FindingKind::LeftOut
         | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
-        FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
+        FindingKind::FutureCooldownTag { .. } | FindingKind::InvalidBackoff { .. } => {
             Some(Fix::DeleteTag)
         }
         _ => None,

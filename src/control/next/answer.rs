@@ -2,7 +2,7 @@
 
 use super::{Overload, Situation};
 use crate::control::scaling::Operation;
-use crate::model::cluster::{Advice, DropletId, Member, ToAdvice, WaitingPerson, advise};
+use crate::model::cluster::{Advice, DropletId, LockRequest, Member, ToAdvice, advise};
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
 use crate::model::release::{Blockage, LoadWait, NextStep, StepAction, Waiting, droplet_names};
@@ -40,7 +40,7 @@ pub(crate) enum Delay {
     /// The end of another operation.
     Lock(Refusal),
     /// The operation of a person who waits for the lock.
-    Person(WaitingPerson),
+    Person(LockRequest),
     /// The end of what holds autoscaling back for now, such as the cooldown.
     Autoscaling(Refusal),
     /// DigitalOcean is creating these clones, or the load balancer has yet to confirm them.
@@ -137,8 +137,8 @@ impl Next {
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
                 advise!("Waiting: {}", refusal)
             }
-            Self::Wait(Delay::Person(person)) => {
-                advise!("Waiting for a change that a person has confirmed on {}", person.host)
+            Self::Wait(Delay::Person(request)) => {
+                advise!("Waiting for a change that a person has confirmed on {}", request.host)
             }
             Self::Wait(Delay::Arrival(ids)) => {
                 let is_joining =

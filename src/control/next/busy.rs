@@ -2,7 +2,7 @@
 //! for that, but not for a person's work or a release, which may change what they should do.
 
 use super::Situation;
-use crate::model::cluster::{Addition, Presence};
+use crate::model::cluster::{Addition, ScalerHeartbeat};
 
 impl Situation<'_> {
     /// Returns true if a machine that autoscales has the lock, and nothing shows that it works for a
@@ -11,10 +11,10 @@ impl Situation<'_> {
         let observation = self.observation;
         let Some(lock) = observation.lock() else { return false };
         let of_holder =
-            observation.presences.iter().filter(|it| lock.host.as_ref() == Some(&it.host));
+            observation.scaler_heartbeats.iter().filter(|it| lock.host.as_ref() == Some(&it.host));
         // Only a person's operations write such a record.
         let is_recorded = observation.work_records.iter().any(|record| record.nonce == lock.nonce);
-        Presence::last_alive(of_holder, observation.at).is_some()
+        ScalerHeartbeat::last_alive(of_holder, observation.at).is_some()
             && !is_recorded
             && !self.shows_other_work()
     }

@@ -8,8 +8,8 @@ use jiff::Timestamp;
 
 use crate::io::cloud::{Cloud, CloudError, TagSummary};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, FailureRecord, Marker, Observation, OperationTag, Presence, Remover,
-    ScalingRecord, Tag, TagTime, TagValue, WaitingPerson, WorkRecord, elapsed,
+    Backoff, ClusterSpec, CooldownTag, FailureRecord, LockRequest, Observation, OperationTag,
+    Remover, ScalerHeartbeat, ScalingRecord, Tag, TagTime, TagValue, WorkRecord, elapsed,
 };
 use crate::model::policy::Policy;
 
@@ -28,9 +28,9 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     let now = observation.at;
     let mut tags = Vec::new();
 
-    for marker in &observation.markers {
-        if is_marker_expired(*marker, observation, spec, policy) {
-            tags.push(marker.tag(prefix));
+    for cooldown_tag in &observation.cooldown_tags {
+        if is_cooldown_tag_expired(*cooldown_tag, observation, spec, policy) {
+            tags.push(cooldown_tag.tag(prefix));
         }
     }
     for lock in &observation.locks {
@@ -59,8 +59,10 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         }
     }
     if let Some(base) = observation.base_member() {
-        let people = WaitingPerson::parse_all(spec, &base.droplet.tags).into_iter();
-        tags.extend(people.filter(|person| !person.applies(now)).map(|person| person.tag(prefix)));
+        let requests = LockRequest::parse_all(spec, &base.droplet.tags).into_iter();
+        tags.extend(
+            requests.filter(|request| !request.applies(now)).map(|request| request.tag(prefix)),
+        );
     }
     for limits in &observation.limits {
         if Some(limits) != observation.temporary_limits() {
@@ -76,11 +78,11 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     tags.extend(observation.obsolete_caveats_tags().iter().map(|tag| tag.tag(prefix)));
 
     for run in observation.single_runs(spec) {
-        if elapsed(run.at, now) > Presence::EXPIRY {
+        if elapsed(run.at, now) > ScalerHeartbeat::EXPIRY {
             tags.push(run.tag(prefix));
         }
     }
-    tags.extend(expired_presences(observation, prefix));
+    tags.extend(expired_heartbeats(observation, prefix));
     tags.extend(abandoned_last_checks(observation));
     tags.extend(ended_confirmations(observation));
     tags
@@ -113,13 +115,15 @@ fn is_failure_needed(
         || observation.current_failure(record.work, &spec.timing).is_some()
 }
 
-fn expired_presences(observation: &Observation, prefix: &str) -> Vec<String> {
+fn expired_heartbeats(observation: &Observation, prefix: &str) -> Vec<String> {
     // The newest tag stays, because it says who scaled the cluster last.
-    let Some((_newest, earlier)) = observation.presences.split_last() else { return Vec::new() };
+    let Some((_newest, earlier)) = observation.scaler_heartbeats.split_last() else {
+        return Vec::new();
+    };
     earlier
         .iter()
-        .filter(|presence| elapsed(presence.at, observation.at) > Presence::EXPIRY)
-        .map(|presence| presence.tag(prefix))
+        .filter(|heartbeat| elapsed(heartbeat.at, observation.at) > ScalerHeartbeat::EXPIRY)
+        .map(|heartbeat| heartbeat.tag(prefix))
         .collect()
 }
 
@@ -140,17 +144,18 @@ fn ended_confirmations(observation: &Observation) -> Vec<String> {
 
 /// Returns true if a cooldown tag is no longer needed, either for the cooldown or to keep samples
 /// from before the scaling out of the averages.
-fn is_marker_expired(
-    marker: Marker,
+fn is_cooldown_tag_expired(
+    cooldown_tag: CooldownTag,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> bool {
-    if marker.is_in_future(observation.at) {
+    if cooldown_tag.is_in_future(observation.at) {
         return true;
     }
-    elapsed(marker.at, observation.at) > policy.scaling_interval.max(spec.timing.metrics_window)
-        && !observation.awaits_samples_after(marker.at, &spec.timing)
+    elapsed(cooldown_tag.at, observation.at)
+        > policy.scaling_interval.max(spec.timing.metrics_window)
+        && !observation.awaits_samples_after(cooldown_tag.at, &spec.timing)
 }
 
 /// Returns true if the account has unused tags that may belong to a running operation.
@@ -193,8 +198,8 @@ pub fn unused_tags(
 
 /// Returns true if a tag cannot belong to a running operation or cooldown.
 fn is_over(value: &TagValue<'_>, now: Timestamp, longest: Duration) -> bool {
-    if let TagValue::Marker(marker) = value
-        && marker.is_in_future(now)
+    if let TagValue::CooldownTag(cooldown_tag) = value
+        && cooldown_tag.is_in_future(now)
     {
         return true;
     }
@@ -217,8 +222,11 @@ mod tests {
     #[test]
     fn expired_tags_on_the_base_droplet_are_found() {
         let mut observation = Observation::empty(at(0));
-        observation.markers =
-            vec![Marker { at: at(-1000) }, Marker { at: at(-60) }, Marker { at: at(5000) }];
+        observation.cooldown_tags = vec![
+            CooldownTag { at: at(-1000) },
+            CooldownTag { at: at(-60) },
+            CooldownTag { at: at(5000) },
+        ];
         observation.locks =
             vec![Lock::new(at(-100_000), Nonce::new(1)), Lock::new(at(-10), Nonce::new(2))];
         observation.pauses = vec![Pause { until: at(-1) }, Pause { until: at(60) }];

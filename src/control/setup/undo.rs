@@ -15,7 +15,7 @@ use crate::io::cloud::{
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Database, Droplet, DropletId, Firewall, LoadBalancer,
-    Observation, PROTECT_TAG, Presence, Role, Tag, TagValue, ToAdvice, advise, elapsed,
+    Observation, PROTECT_TAG, Role, ScalerHeartbeat, Tag, TagValue, ToAdvice, advise, elapsed,
     format_duration, format_time_left,
 };
 use crate::model::policy::Refusal;
@@ -64,7 +64,7 @@ impl ToAdvice for UndoError {
          dropscale there, and any timer that starts it. If it has stopped already, wait {}, or \
          run `doctl compute tag delete {}`",
                 format_duration(*ago),
-                format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
+                format_time_left(ScalerHeartbeat::EXPIRY.saturating_sub(*ago)),
                 tags.join(" ")
             ),
             Self::Clones(count) => advise!(
@@ -296,11 +296,13 @@ fn check(
     observation.require_known_tags().map_err(Refusal::from)?;
 
     if let Some(scaler) = observation.scaled_by() {
-        // A single run leaves the same presence tag as a service, so the error suggests deleting
+        // A single run leaves the same heartbeat tag as a service, so the error suggests deleting
         // the tags. That is safe, because a machine that still scales writes its tag again.
-        let alive =
-            observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
-        let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
+        let alive = observation
+            .scaler_heartbeats
+            .iter()
+            .filter(|heartbeat| heartbeat.is_alive(observation.at));
+        let tags = alive.map(|heartbeat| heartbeat.tag(&spec.clone_prefix)).collect();
         let ago = elapsed(scaler.at, observation.at);
         return Err(UndoError::Scaled { host: scaler.host.clone(), ago, tags });
     }

@@ -36,7 +36,7 @@ pub use controller::Controller;
 #[cfg(test)]
 pub(crate) use controller::evaluation::Decided;
 pub use controller::evaluation::Evaluation;
-pub use controller::presence::Autoscaling;
+pub use controller::heartbeat::Autoscaling;
 pub(crate) use driver::DriverError;
 pub(crate) use driver::busy::LONGEST_WAIT;
 pub use driver::release::{ReleaseEnd, ReleaseError};

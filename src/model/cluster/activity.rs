@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use super::{ClusterSpec, DropletId, Member, Motive, Observation, Stage, Tag, TagValue, elapsed};
+use super::{
+    ClusterSpec, DropletId, Member, Observation, ScalingReason, Stage, Tag, TagValue, elapsed,
+};
 
 /// How long one step of a series usually takes.
 pub(crate) const RETURN_TIME: Duration = Duration::from_secs(180);
@@ -74,15 +76,16 @@ impl Observation {
         if clone.replaces.is_some() {
             return Addition::Release;
         }
-        let motive = clone.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
-            TagValue::ScalingRecord(record) => Some(record.motive()),
-            _ => None,
-        });
+        let scaling_reason =
+            clone.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
+                TagValue::ScalingRecord(record) => Some(record.scaling_reason()),
+                _ => None,
+            });
         // A person who asked for a clone still needs it. Without a service, only their next command finishes it.
         let is_left_behind = self.has_unfinished_operation(clone) && !self.is_attended();
-        match motive {
-            Some(Motive::HealthTrial) => Addition::HealthTrial,
-            Some(motive) if motive != Motive::Manual => Addition::Automatic,
+        match scaling_reason {
+            Some(ScalingReason::HealthTrial) => Addition::HealthTrial,
+            Some(scaling_reason) if scaling_reason != ScalingReason::Manual => Addition::Automatic,
             _ if self.handover(clone).is_open() && !is_left_behind => Addition::Automatic,
             _ => Addition::Requested,
         }
@@ -116,7 +119,7 @@ impl Observation {
     /// Returns the age of the lock, if it was written by the machine that autoscales.
     fn age_of_scalers_lock(&self, spec: &ClusterSpec) -> Option<Duration> {
         let lock = self.lock()?;
-        let scaler = self.main_scaler(self.presences.iter(), spec)?;
+        let scaler = self.main_scaler(self.scaler_heartbeats.iter(), spec)?;
         if lock.host.as_ref() != Some(&scaler.host) {
             return None;
         }

@@ -288,7 +288,7 @@ impl Observation {
 
         // The person for whom an addition has stepped aside has the lock a moment before the record.
         let may_lack_record = elapsed(lock.at, self.at) <= RECORDING_TIME;
-        if may_lack_record && self.is_of_waiting_person(lock) {
+        if may_lack_record && self.has_lock_request_for(lock) {
             return (WorkKind::Unknown, Vec::new());
         }
         let handed_over = unfinished(&Member::is_being_added);
@@ -312,10 +312,12 @@ impl Observation {
         self.members.iter().filter(is_of_addition).collect()
     }
 
-    fn is_of_waiting_person(&self, lock: &Lock) -> bool {
+    fn has_lock_request_for(&self, lock: &Lock) -> bool {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
         tags.filter_map(|tag| Tag::parse(tag)).any(|tag| match tag.value {
-            TagValue::Waiting(person) => person.until > self.at && lock.host == Some(person.host),
+            TagValue::Waiting(request) => {
+                request.until > self.at && lock.host == Some(request.host)
+            }
             _ => false,
         })
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Motive, Reading,
-    Role, ScalingRecord, Stage, elapsed,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading, Role,
+    ScalingReason, ScalingRecord, Stage, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half
@@ -118,7 +118,9 @@ impl Member {
     pub(crate) fn is_failing_trial(&self, spec: &ClusterSpec) -> bool {
         self.role == Role::Clone
             && self.health != Health::Healthy
-            && self.scaling_record(spec).is_some_and(|it| it.motive() == Motive::HealthTrial)
+            && self
+                .scaling_record(spec)
+                .is_some_and(|it| it.scaling_reason() == ScalingReason::HealthTrial)
     }
 
     /// Returns true unless it is known to have failed the health check ever since its creation.

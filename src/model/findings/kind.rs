@@ -53,8 +53,8 @@ pub enum FindingKind {
     Firewall { name: String, fault: FirewallFault },
     /// There are public clones, and the token may not read the firewalls.
     FirewallsForbidden,
-    /// A scaling marker is dated in the future and ignored.
-    FutureMarker { at: Timestamp },
+    /// A cooldown tag is dated in the future and ignored.
+    FutureCooldownTag { at: Timestamp },
     /// A backoff ends later than any backoff can, and is ignored.
     InvalidBackoff { until: Timestamp },
     /// A user has paused autoscaling.

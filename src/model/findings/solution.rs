@@ -70,7 +70,7 @@ impl FindingGroup<'_> {
             FindingKind::FirewallsForbidden => {
                 "use a token with the scopes firewall:read and firewall:update".into()
             }
-            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => advise!(
+            FindingKind::FutureCooldownTag { .. } | FindingKind::InvalidBackoff { .. } => advise!(
                 "run `sudo timedatectl set-ntp true` on the machine that wrote it, then {}",
                 dropscale("doctor --fix")
             ),

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{Entry, Progress, Subject};
 use crate::model::cluster::{
-    Motive, ReleaseKind, ScalingRecord, SettingTerms, Task, Verb, WorkRecord, WorkResult, elapsed,
-    format_duration,
+    ReleaseKind, ScalingReason, ScalingRecord, SettingTerms, Task, Verb, WorkRecord, WorkResult,
+    elapsed, format_duration,
 };
 use crate::model::findings::Level;
 use crate::model::policy::Limits;
@@ -39,7 +39,9 @@ impl Entry {
     /// Returns who has started the operation. A machine alone stands for a person or a script on it.
     pub(crate) fn author(&self) -> String {
         let program = match (self.scaling(), self.task()) {
-            (Some(scaling), _) if scaling.motive() != Motive::Manual => "autoscaling",
+            (Some(scaling), _) if scaling.scaling_reason() != ScalingReason::Manual => {
+                "autoscaling"
+            }
             // These records don't say whether a person has asked for the work.
             (None, Some(Task::Add | Task::Remove | Task::Recover)) => "dropscale",
             _ if self.host.is_empty() => "dropscale",

@@ -287,6 +287,6 @@ impl Decision {
     /// The reason in a few characters, for a scaling record. If errors or slow responses have decided, the
     /// program records those instead.
     pub fn logged_reason(&self) -> RecordedReason {
-        self.motive(None).into()
+        self.scaling_reason(None).into()
     }
 }

@@ -1,7 +1,7 @@
 //! The rules that look at the droplets, and the trials that visitors cannot judge.
 
 use super::story::Story;
-use crate::model::cluster::{Health, Metric, Motive, PROTECT_TAG};
+use crate::model::cluster::{Health, Metric, PROTECT_TAG, ScalingReason};
 use crate::model::policy::{ForecastMode, ScalingAction};
 
 fn with_job(droplets: usize, percent: f64) -> Story {
@@ -81,7 +81,7 @@ fn a_clone_that_does_not_lower_the_memory_leaves_again_but_no_other_in_its_place
 fn with_trial_clone() -> Story {
     let story = Story::new(1).fine(30, 30.0).with_failing(0).with_samples(3, 30.0, 1.0, 100.0);
     assert_eq!(story.decision().wanted, ScalingAction::Up);
-    let mut story = story.scaled_to(2, Motive::HealthTrial);
+    let mut story = story.scaled_to(2, ScalingReason::HealthTrial);
     story.policy.max = 2;
     story
 }

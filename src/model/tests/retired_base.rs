@@ -1,7 +1,7 @@
 //! The rules for the visitors while a retired base droplet runs beside the others.
 
 use super::story::Story;
-use crate::model::cluster::{DropletStatus, Motive, RETIRED_TAG};
+use crate::model::cluster::{DropletStatus, RETIRED_TAG, ScalingReason};
 use crate::model::policy::{Reason, Refusal, ScalingAction};
 
 /// A retired base droplet, and this many clones.
@@ -16,7 +16,7 @@ fn retired(clones: usize, max: usize) -> Story {
 
 /// With `max = 4`, three clones have served 80 requests a second each, and a fourth has joined.
 fn beyond_maximum() -> Story {
-    retired(3, 4).fine(30, 150.0).fine(3, 240.0).scaled_to(5, Motive::Other)
+    retired(3, 4).fine(30, 150.0).fine(3, 240.0).scaled_to(5, ScalingReason::Other)
 }
 
 fn failing(story: Story, samples: usize, rate: f64, share: f64) -> Story {
@@ -65,7 +65,8 @@ fn it_stays_if_it_cannot_be_the_cause_or_cannot_be_spared() {
 
 #[test]
 fn it_stays_away_for_six_hours_unless_requests_fail_anyway() {
-    let removed = failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, Motive::HarmfulDroplet);
+    let removed =
+        failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, ScalingReason::HarmfulDroplet);
     assert!(has_to_wait(&removed.clone().fine(170, 240.0)));
     assert!(!has_to_wait(&removed.clone().fine(181, 240.0)));
     assert!(!has_to_wait(&failing(removed.clone(), 3, 240.0, 0.15)));
@@ -77,8 +78,9 @@ fn it_stays_away_for_six_hours_unless_requests_fail_anyway() {
 
 #[test]
 fn errors_that_have_outlasted_its_removal_do_not_remove_it_again() {
-    let removed = failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, Motive::HarmfulDroplet);
-    let added_again = failing(removed, 3, 240.0, 0.15).scaled_to(5, Motive::Other);
+    let removed =
+        failing(beyond_maximum(), 2, 240.0, 0.15).scaled_to(4, ScalingReason::HarmfulDroplet);
+    let added_again = failing(removed, 3, 240.0, 0.15).scaled_to(5, ScalingReason::Other);
     assert!(!is_removed(&failing(added_again, 4, 240.0, 0.15)));
 }
 
@@ -87,6 +89,6 @@ fn a_single_harmful_trial_is_taken_back_beside_a_retired_base_droplet() {
     let slow = retired(4, 50).fine(30, 220.0).overloaded(4, 220.0, 0.0);
     assert_eq!(slow.desired(), 5);
 
-    let tried = slow.scaled_to(6, Motive::TrialForVisitors);
+    let tried = slow.scaled_to(6, ScalingReason::TrialForVisitors);
     assert_eq!(failing(tried, 2, 220.0, 0.12).desired(), 4);
 }

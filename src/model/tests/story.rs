@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Estimate, Health, LearnedLimit, LoadBalancer, LoadSample,
-    Member, Membership, Metric, Motive, Observation, Responses, Role, Sample, ScalingRecord,
+    Member, Membership, Metric, Observation, Responses, Role, Sample, ScalingReason, ScalingRecord,
     Series, Timing,
 };
 use crate::model::findings::LoadText;
@@ -148,9 +148,10 @@ impl Story {
         self.observation.history.push(sample);
     }
 
-    pub(crate) fn scaled_to(mut self, to: usize, motive: Motive) -> Self {
+    pub(crate) fn scaled_to(mut self, to: usize, scaling_reason: ScalingReason) -> Self {
         let from = self.observation.members.len();
-        let record = ScalingRecord::new(self.observation.at, (from, to), motive.into(), "test");
+        let record =
+            ScalingRecord::new(self.observation.at, (from, to), scaling_reason.into(), "test");
         self.observation.members.truncate(to);
         for _ in from..to {
             self.add_member(Some(&record));
@@ -163,8 +164,8 @@ impl Story {
     #[track_caller]
     pub(crate) fn scales_to(self, droplets: usize) -> Self {
         assert_eq!(self.desired(), droplets, "{}", self.cause());
-        let motive = self.diagnosis().motive(&self.decision(), None);
-        self.scaled_to(droplets, motive)
+        let scaling_reason = self.diagnosis().scaling_reason(&self.decision(), None);
+        self.scaled_to(droplets, scaling_reason)
     }
 
     /// Lets a droplet fail its health check from the next sample on.

@@ -1,7 +1,7 @@
 //! The rules that listen to the visitors.
 
 use super::story::Story;
-use crate::model::cluster::{Certainty, LearnedLimit, Metric, Motive};
+use crate::model::cluster::{Certainty, LearnedLimit, Metric, ScalingReason};
 use crate::model::policy::ForecastMode;
 
 /// Three droplets that have served 45 requests a second each, at 45% CPU.
@@ -21,7 +21,7 @@ fn a_stall_keeps_all_droplets_although_the_requests_fall() {
     let story = Story::new(6).fine(30, 330.0).stalled(3, 130.0, 0.4);
     assert_eq!(story.desired(), 6);
 
-    let story = story.scaled_to(7, Motive::TrialForVisitors).stalled(12, 130.0, 0.4);
+    let story = story.scaled_to(7, ScalingReason::TrialForVisitors).stalled(12, 130.0, 0.4);
     assert_eq!(story.desired(), 7);
     assert_eq!(story.cause(), "40% of the requests fail; each droplet gets 19 requests a second");
 }
@@ -235,7 +235,7 @@ fn a_removal_goes_a_quarter_beyond_the_known_good_load_or_takes_one_droplet() {
 #[test]
 fn after_a_trouble_one_removal_takes_a_third_of_the_droplets_at_most() {
     let story = Story::new(4).fine(30, 230.0).stalled(4, 230.0, 0.4);
-    let story = story.scaled_to(12, Motive::TrialForVisitors).stalled(8, 230.0, 0.4);
+    let story = story.scaled_to(12, ScalingReason::TrialForVisitors).stalled(8, 230.0, 0.4);
     assert_eq!(story.clone().fine(8, 230.0).desired(), 8);
     assert_eq!(story.fine(70, 230.0).desired(), 4);
 }
@@ -261,7 +261,7 @@ fn a_failed_removal_is_remembered_if_its_queue_only_overflows_in_the_third_sampl
 fn a_trouble_that_goes_on_at_a_good_load_teaches_nothing() {
     let slow = |story: Story, samples| story.with_samples(samples, 170.0, 0.0, 2000.0);
     let story = slow(slow(known_good(), 3).scales_to(4), 5);
-    let story = story.scaled_to(5, Motive::TrialForVisitors);
+    let story = story.scaled_to(5, ScalingReason::TrialForVisitors);
     assert_eq!(slow(story, 1).fine(8, 170.0).limit(), None);
 }
 
@@ -280,7 +280,7 @@ fn after_slow_rush(failed: usize, load: f64) -> Story {
     }
     let rate = load * (6 - failed) as f64;
     let story = story.with_samples(3, rate, 0.0, 2000.0);
-    story.scaled_to(12, Motive::TrialForVisitors).fine(8, rate)
+    story.scaled_to(12, ScalingReason::TrialForVisitors).fine(8, rate)
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn ignoring(mut story: Story) -> Story {
 
 #[test]
 fn a_droplet_of_a_person_is_named_and_stays_until_the_traffic_falls() {
-    let story = Story::new(4).fine(30, 220.0).scaled_to(5, Motive::Manual);
+    let story = Story::new(4).fine(30, 220.0).scaled_to(5, ScalingReason::Manual);
     let story = story.with_samples(3, 220.0, 0.12, 100.0);
     assert!(story.desired() == 5 && story.says("errors rose from"));
     assert_eq!(ignoring(story).with_samples(10, 150.0, 0.12, 100.0).desired(), 4);
@@ -449,7 +449,7 @@ fn droplets_are_called_useless_unless_the_traffic_has_outgrown_them() {
             let mut story = Story::new(droplets).fine(30, rate).overloaded(4, rate, error_share);
             let load = rate * (1.0 - error_share) / (droplets + 1) as f64;
             story.cpu_per_request = (f64::from(percent) + 0.5) / load;
-            let story = story.scaled_to(droplets + 1, Motive::TrialForVisitors);
+            let story = story.scaled_to(droplets + 1, ScalingReason::TrialForVisitors);
             let story = story.overloaded(6, rate, error_share);
 
             let case = format!("{droplets} droplets, {error_share} at {percent}%");
@@ -469,7 +469,7 @@ fn a_full_cpu_only_excuses_an_addition_if_the_requests_have_grown_with_it() {
         let mut story = Story::new(3).fine(30, 110.0);
         story.cpu_per_request = 10.0;
         let story = story.overloaded(4, 180.0, 1.0 - 120.0 / 180.0);
-        let story = story.scaled_to(6, Motive::TrialForVisitors);
+        let story = story.scaled_to(6, ScalingReason::TrialForVisitors);
         let story = story.overloaded(6, later_rate, 1.0 - 120.0 / later_rate);
         assert_eq!(story.says("did not help"), is_useless, "{later_rate}");
     }
@@ -478,7 +478,7 @@ fn a_full_cpu_only_excuses_an_addition_if_the_requests_have_grown_with_it() {
 #[test]
 fn droplets_that_are_too_few_to_end_the_queues_of_a_rush_are_not_called_useless() {
     let story = Story::new(6).fine(30, 300.0).overloaded(4, 840.0, 0.0);
-    let story = story.scaled_to(9, Motive::TrialForVisitors).overloaded(6, 840.0, 0.0);
+    let story = story.scaled_to(9, ScalingReason::TrialForVisitors).overloaded(6, 840.0, 0.0);
     assert!(story.says("the CPU was still overloaded") && !story.says("did not help"));
 }
 
@@ -494,7 +494,7 @@ fn errors_that_follow_the_number_of_droplets_teach_no_limit_unless_requests_wait
     let removal_and_return = |usual_share: f64, share, p95_ms| {
         let story = Story::new(4).with_samples(30, 160.0, usual_share, 100.0).scales_to(3);
         let story = story.with_samples(2, 160.0, share, p95_ms);
-        let story = story.scaled_to(4, Motive::TooManyRequests);
+        let story = story.scaled_to(4, ScalingReason::TooManyRequests);
         story.with_samples(12, 160.0, usual_share, 100.0).limit()
     };
     for usual_share in [0.08, 0.15] {
@@ -527,7 +527,7 @@ fn clones_that_have_brought_errors_get_one_trial_and_no_further_one_for_an_hour(
 
 #[test]
 fn no_clone_is_tried_for_errors_from_before_a_removal() {
-    let of_load = after_harmful_clones().scaled_to(3, Motive::Forecast);
+    let of_load = after_harmful_clones().scaled_to(3, ScalingReason::Forecast);
     assert!(of_load.diagnosis().visitors.trial.is_none());
 
     let confirmed = of_load.with_samples(2, 170.0, 0.4, 100.0);

@@ -28,7 +28,7 @@ impl App {
             None => JobSubject::Cluster(cluster.spec.name.clone()),
         };
         let width = OutputPage::text_width(self.width);
-        let other_scaler = other_scaler(cluster).map(|presence| presence.host.clone());
+        let other_scaler = other_scaler(cluster).map(|heartbeat| heartbeat.host.clone());
         let palette_key = self.page_context().palette_key();
         JobScope { subject, config: self.shared.config.clone(), other_scaler, palette_key, width }
     }

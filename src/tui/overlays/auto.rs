@@ -12,7 +12,7 @@ use super::dialog::{DialogFrame, Guard, Ignored, WIDTH};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
-use crate::model::cluster::{Advice, Pause, Presence, advise, elapsed, format_duration};
+use crate::model::cluster::{Advice, Pause, ScalerHeartbeat, advise, elapsed, format_duration};
 use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
@@ -354,7 +354,7 @@ fn describe_state(context: &Context) -> Vec<Line<'static>> {
             "{} was last seen {} ago, and reports every {}.",
             scaler.host,
             age(elapsed(scaler.at, context.now)),
-            format_duration(Presence::INTERVAL)
+            format_duration(ScalerHeartbeat::INTERVAL)
         );
         lines.push(Line::from(vec![heading(""), Span::styled(seen, theme.label)]));
     }

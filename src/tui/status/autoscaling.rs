@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use ratatui::style::Style;
 
 use crate::control::worker::{ClusterState, EventKind};
-use crate::model::cluster::{Presence, elapsed};
+use crate::model::cluster::{ScalerHeartbeat, elapsed};
 use crate::model::policy::ScalingMode;
 use crate::tui::Theme;
 use crate::tui::format::{age, fit};
@@ -18,14 +18,14 @@ pub enum Autoscaling<'a> {
     /// This program scales the cluster. Another one may do so, too.
     Here,
     /// Only another program does, usually the service on another machine.
-    Elsewhere(&'a Presence),
+    Elsewhere(&'a ScalerHeartbeat),
     /// A machine has run `auto` once. A timer may run it again, or nothing may.
     Ran {
-        scaler: &'a Presence,
+        scaler: &'a ScalerHeartbeat,
         at: Timestamp,
     },
     /// A machine claims to scale, but has not added the droplets that are due.
-    Overdue(&'a Presence),
+    Overdue(&'a ScalerHeartbeat),
     /// Autoscaling is on here, but the configuration only lets it recommend changes.
     Advising,
     /// No machine may scale.
@@ -57,7 +57,7 @@ impl<'a> Autoscaling<'a> {
         if cluster.observation().is_some() { Self::Off } else { Self::Unknown }
     }
 
-    fn of_other(scaler: &'a Presence, cluster: &ClusterState) -> Self {
+    fn of_other(scaler: &'a ScalerHeartbeat, cluster: &ClusterState) -> Self {
         if cluster.is_scale_up_overdue() {
             return Self::Overdue(scaler);
         }
@@ -120,22 +120,23 @@ fn time_since(at: Timestamp, context: &Context) -> String {
 }
 
 /// Returns the other program that scales the cluster, or would without a pause.
-pub fn other_scaler(cluster: &ClusterState) -> Option<&Presence> {
+pub fn other_scaler(cluster: &ClusterState) -> Option<&ScalerHeartbeat> {
     let observation = cluster.observation()?;
-    let others = observation.presences.iter().filter(|presence| !is_own(presence, cluster));
+    let others =
+        observation.scaler_heartbeats.iter().filter(|heartbeat| !is_own(heartbeat, cluster));
     observation.main_scaler(others, &cluster.spec)
 }
 
 /// Returns true for a tag of this program. The name alone does not tell, because the service may
 /// run on the same machine.
-fn is_own(presence: &Presence, cluster: &ClusterState) -> bool {
-    if cluster.policy.mode == ScalingMode::Advise || !presence.is_of(&cluster.host) {
+fn is_own(heartbeat: &ScalerHeartbeat, cluster: &ClusterState) -> bool {
+    if cluster.policy.mode == ScalingMode::Advise || !heartbeat.is_of(&cluster.host) {
         return false;
     }
 
     // The tag is still read for a moment after autoscaling was turned off.
     let was_on_then = cluster.events.iter().any(|event| {
-        matches!(event.kind, EventKind::Autoscaling { on: false }) && event.at >= presence.at
+        matches!(event.kind, EventKind::Autoscaling { on: false }) && event.at >= heartbeat.at
     });
     cluster.auto || was_on_then
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dropscale::cloud::NewDroplet;
-use dropscale::cluster::{Lock, Nonce, Presence};
+use dropscale::cluster::{Lock, Nonce, ScalerHeartbeat};
 use jiff::Timestamp;
 use rustix::process::Signal;
 
@@ -20,7 +20,7 @@ const JOBS: [&str; 4] =
 /// Announces autoscaling on [`SERVICE`], and returns the tag of a lock that this machine holds.
 fn lock_from(host: &str, site: &Site) -> String {
     let now = Timestamp::now();
-    site.api.tag("base", &Presence::new(now, true, (1, 10), SERVICE).tag("web"));
+    site.api.tag("base", &ScalerHeartbeat::new(now, true, (1, 10), SERVICE).tag("web"));
     let lock = Lock::new(now, Nonce::new(7)).with_host(host).tag("web");
     site.api.tag("base", &lock);
     lock

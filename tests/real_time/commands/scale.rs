@@ -19,7 +19,7 @@ fn up_adds_a_clone_and_down_removes_it() {
     assert!(document["msg"].as_str().unwrap().starts_with("web002 is serving"), "{document}");
     assert_eq!(cloud.droplets(), ["base", "web001", "web002"]);
     assert_eq!(cloud.members(), ["base", "web001", "web002"]);
-    assert_eq!(cloud.tags("base", "scaling-web-").len(), 1, "the marker of scale.go");
+    assert_eq!(cloud.tags("base", "scaling-web-").len(), 1, "the cooldown tag of scale.go");
     assert_eq!(
         cloud.tags("web002", "dropscale:"),
         ["dropscale:clone:web:web"],

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use dropscale::cluster::{Backoff, Lock, Marker, Nonce, OperationTag};
+use dropscale::cluster::{Backoff, CooldownTag, Lock, Nonce, OperationTag};
 use dropscale::simulator::{Call, World};
 
 pub const BASE: &str = "web-base";
@@ -54,7 +54,7 @@ fn id(nonce: &Nonce) -> String {
 
 fn is_base_tag(tag: &str) -> bool {
     Lock::parse("web", tag).is_some()
-        || Marker::parse("web", tag).is_some()
+        || CooldownTag::parse("web", tag).is_some()
         || Backoff::parse("web", tag).is_some()
         || tag.starts_with("dropscale-failed:web:")
         || tag.starts_with("dropscale-series:web:")

@@ -10,7 +10,7 @@ use crate::sample::small_or_full;
 /// A calm cluster that could be scaled down.
 const CLUSTER: Setup = Setup { min: 1, max: 5, thresholds: CALM, ..UP };
 
-/// All droplets but the base, whose markers and backoffs come and go.
+/// All droplets but the base, whose cooldown tags and backoffs come and go.
 fn droplets(world: &mut World) -> Vec<String> {
     let droplets = always::droplets(world).into_values().filter(|droplet| droplet.name != BASE);
     droplets.map(|droplet| format!("{droplet:?}")).collect()

@@ -32,10 +32,11 @@ fn a_cluster_is_set_up_scaled_and_released() {
     site.run("down --yes", 0).says("was removed");
     assert_eq!(site.api.droplets(), ["web-1"]);
     site.run("limits --min 2 --until 1h", 0);
-    // The marker of `down` has started a cooldown.
+    // `down` has started a cooldown.
     site.api.world.with(|world| {
-        let markers: Vec<String> = world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect();
-        markers
+        let cooldown_tags: Vec<String> =
+            world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect();
+        cooldown_tags
             .iter()
             .filter(|tag| tag.starts_with("scaling-"))
             .for_each(|tag| world.delete_tag(tag).unwrap());

@@ -350,7 +350,7 @@ async fn withdrawing_a_replacement_leaves_a_waiting_number_of_droplets() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tag_of_a_waiting_person_delays_autoscaling_by_a_minute_at_most() {
+async fn a_lock_request_delays_autoscaling_by_a_minute_at_most() {
     // The second one was written with a wrong clock.
     for (ends_in_s, is_obeyed) in [(45, true), (3600, false)] {
         let bench = rush(BY_ID).await;

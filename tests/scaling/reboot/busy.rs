@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod::Graceful;
-use dropscale::cluster::{Advice, DropletId, Lock, Metric, Nonce, Presence};
+use dropscale::cluster::{Advice, DropletId, Lock, Metric, Nonce, ScalerHeartbeat};
 use dropscale::control::next::Goal;
 use dropscale::scaling::{Change, Operation, OperationState, Origin, RollingTask};
 use dropscale::worker::{Controller, Driver, ReleaseError, Replacement};
@@ -146,7 +146,7 @@ async fn hold_lock(host: &str, minutes: u32, bench: &Bench) {
     for _ in 0..minutes {
         let now = bench.world.clock().now();
         if host == SERVICE {
-            bench.tag_base(&Presence::new(now, true, (1, 10), SERVICE).tag("web"));
+            bench.tag_base(&ScalerHeartbeat::new(now, true, (1, 10), SERVICE).tag("web"));
         }
         let lock = Lock::new(now, Nonce::new(7)).with_host(host).tag("web");
         bench.tag_base(&lock);

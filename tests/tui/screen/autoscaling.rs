@@ -1,6 +1,6 @@
 //! The one state of autoscaling, in the header, in the footer and in its dialog.
 
-use dropscale::cluster::{Health, Marker, Pause, Presence};
+use dropscale::cluster::{CooldownTag, Health, Pause, ScalerHeartbeat};
 use jiff::SignedDuration;
 
 use super::headline::with_targets;
@@ -11,7 +11,7 @@ fn beside_service() -> Screen {
     let mut screen = Screen::with(state, fixtures::options(), (80, 24));
     let seen_at = fixtures::now() - SignedDuration::from_mins(2);
     screen.update_observation(|seen| {
-        seen.presences = vec![Presence::new(seen_at, true, (1, 9), "bastion")];
+        seen.scaler_heartbeats = vec![ScalerHeartbeat::new(seen_at, true, (1, 9), "bastion")];
     });
     screen
 }
@@ -115,7 +115,7 @@ fn a_single_run_does_not_hide_a_service() {
     screen.update_observation(|seen| {
         run_once(seen, "bastion", 10);
         run_once(seen, "laptop", 1);
-        seen.presences.push(Presence::new(minutes_ago(1), true, (1, 9), "laptop"));
+        seen.scaler_heartbeats.push(ScalerHeartbeat::new(minutes_ago(1), true, (1, 9), "laptop"));
     });
     screen.expect("AUTO ON");
 }
@@ -126,7 +126,8 @@ fn after_samples(cpu: &[f64], change: fn(&mut Observation)) -> Screen {
     let state = with_targets(Fixture::new(3).max(9).manual(), &samples);
     let mut screen = Screen::with(state, fixtures::options(), (160, 36));
     screen.update_observation(|seen| {
-        seen.presences = vec![Presence::new(minutes_ago(15), true, (1, 9), "bastion")];
+        seen.scaler_heartbeats =
+            vec![ScalerHeartbeat::new(minutes_ago(15), true, (1, 9), "bastion")];
         for member in &mut seen.members {
             member.droplet.created_at = minutes_ago(600);
         }
@@ -151,7 +152,7 @@ fn a_machine_gets_time_to_act() {
     for screen in [
         after_samples(&[50.0, 50.0, 100.0, 100.0], |_| {}),
         after_samples(&[100.0, 100.0, 100.0, 50.0, 100.0], |_| {}),
-        after_samples(&long, |seen| seen.markers = vec![Marker { at: minutes_ago(4) }]),
+        after_samples(&long, |seen| seen.cooldown_tags = vec![CooldownTag { at: minutes_ago(4) }]),
         after_samples(&long, |seen| seen.pauses = vec![Pause { until: minutes_ago(1) }]),
         after_samples(&long, |seen| seen.members[2].droplet.created_at = minutes_ago(5)),
     ] {

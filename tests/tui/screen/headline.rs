@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample, Series};
+use dropscale::cluster::{CooldownTag, Estimate, LoadSample, Metric, Responses, Sample, Series};
 use dropscale::policy::Policy;
 use dropscale::scaling::Outcome;
 use dropscale::worker::{Event, EventKind};
@@ -89,7 +89,7 @@ fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
 
     let mut cooling = with_quiet(5, Fixture::new(4));
     let seen = observation_mut(&mut cooling.clusters[0]);
-    seen.markers.push(Marker { at: seen.at });
+    seen.cooldown_tags.push(CooldownTag { at: seen.at });
     assert!(headline(cooling).starts_with("Scaling down in 2m"));
 }
 

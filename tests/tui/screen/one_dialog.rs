@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use dropscale::cluster::{DropletStatus, Health, Image, Membership, Pause, Presence, ReleaseState};
+use dropscale::cluster::{
+    DropletStatus, Health, Image, Membership, Pause, ReleaseState, ScalerHeartbeat,
+};
 use fastrand::Rng;
 use regex::Regex;
 
@@ -79,7 +81,7 @@ fn give_clones_the_new_version(seen: &mut Observation) {
 }
 
 fn let_another_machine_scale(seen: &mut Observation) {
-    seen.presences = vec![Presence::new(seen.at, true, (1, 9), "bastion")];
+    seen.scaler_heartbeats = vec![ScalerHeartbeat::new(seen.at, true, (1, 9), "bastion")];
     seen.pauses = vec![Pause { until: seen.at + Duration::from_hours(1) }];
 }
 

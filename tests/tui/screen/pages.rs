@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{
-    DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Presence, Release,
-    ReleaseState, Sample, Series, Version,
+    DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Release, ReleaseState, Sample,
+    ScalerHeartbeat, Series, Version,
 };
 use dropscale::scaling::{Change, Deployment};
 use dropscale::tui::Options;
@@ -177,8 +177,8 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
     let mut screen = Screen::new(Fixture::new(4).manual());
     screen.expect("auto off");
     screen.update_observation(|observation| {
-        observation.presences =
-            vec![Presence::new(observation.at, true, (1, 5), "bastion-2.example.com")];
+        observation.scaler_heartbeats =
+            vec![ScalerHeartbeat::new(observation.at, true, (1, 5), "bastion-2.example.com")];
     });
     screen.expect("AUTO ON (bastion-2)");
     let at = fixtures::now() - SignedDuration::from_secs(50);

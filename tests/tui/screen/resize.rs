@@ -1,7 +1,7 @@
 //! The dialog for the number of droplets.
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{DropletStatus, Presence, TemporaryLimits};
+use dropscale::cluster::{DropletStatus, ScalerHeartbeat, TemporaryLimits};
 use dropscale::config::parse_str;
 use dropscale::scaling::Kind;
 use jiff::SignedDuration;
@@ -163,7 +163,9 @@ fn keeping_never_replaces_other_limits() {
     assert_eq!(screen.keys("y"), [up_to(5)]);
 
     let mut screen = Screen::new(cluster(4).manual());
-    screen.update_observation(|seen| seen.presences = vec![Presence::new(at, true, (1, 4), "vm")]);
+    screen.update_observation(|seen| {
+        seen.scaler_heartbeats = vec![ScalerHeartbeat::new(at, true, (1, 4), "vm")];
+    });
     screen.keys("u ");
     screen.expect("Autoscaling on vm will remove");
     screen.expect("The limits on vm differ");

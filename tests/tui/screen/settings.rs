@@ -1,6 +1,6 @@
 //! Settings that are typed into the palette.
 
-use dropscale::cluster::Presence;
+use dropscale::cluster::ScalerHeartbeat;
 use dropscale::config::parse_str;
 use dropscale::tui::job::JobKind;
 
@@ -44,8 +44,8 @@ fn a_target_is_backtested_above_its_line() {
 #[test]
 fn a_setting_is_answered_with_the_machine_that_scales() {
     let mut screen = configured();
-    let presence = Presence::new(fixtures::now(), true, (1, 9), "vm");
-    screen.update_observation(|seen| seen.presences = vec![presence]);
+    let heartbeat = ScalerHeartbeat::new(fixtures::now(), true, (1, 9), "vm");
+    screen.update_observation(|seen| seen.scaler_heartbeats = vec![heartbeat]);
     screen.keys(":max 12");
     screen.expect("Autoscaling runs on vm");
     screen.expect(":limits --max 12 --until 6h");

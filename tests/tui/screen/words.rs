@@ -1,6 +1,6 @@
 //! Single words that are typed into the wrong pane, and the quick keys that resemble them.
 
-use dropscale::cluster::{Pause, Presence, Release, ReleaseState, Version};
+use dropscale::cluster::{Pause, Release, ReleaseState, ScalerHeartbeat, Version};
 use jiff::SignedDuration;
 
 use super::release::after_release;
@@ -69,7 +69,8 @@ impl State {
                 seen.pauses = vec![Pause { until: seen.at + SignedDuration::from_hours(1) }];
             }),
             Self::AutoscalingElsewhere => session.screen.update_observation(|seen| {
-                seen.presences = vec![Presence::new(fixtures::now(), true, (1, 9), "bastion")];
+                seen.scaler_heartbeats =
+                    vec![ScalerHeartbeat::new(fixtures::now(), true, (1, 9), "bastion")];
             }),
             Self::Releasing => session.screen.update_observation(|seen| {
                 seen.release = Some(trial(seen));

@@ -157,7 +157,8 @@ impl News<'_> {
         }
 
         if !scales_here
-            && let Some(scaler) = observation.main_scaler(observation.presences.iter(), spec)
+            && let Some(scaler) =
+                observation.main_scaler(observation.scaler_heartbeats.iter(), spec)
             && let Some(at) = observation.last_single_run(scaler, spec)
         {
             let text = format!(

@@ -24,8 +24,8 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run, locked};
 use crate::io::hook::{CloneCall, HookError};
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, HookCommand, Member, Motive, Observation, ScalingRecord,
-    UNCHECKED_TAG, parse_replaces, short_list,
+    Droplet, DropletId, FailureClass, HookCommand, Member, Observation, ScalingReason,
+    ScalingRecord, UNCHECKED_TAG, parse_replaces, short_list,
 };
 use crate::model::release::Rollout;
 
@@ -182,5 +182,5 @@ fn may_join_unchecked(run: &Run, clone: &Droplet, observation: &Observation) -> 
     }
     let record =
         clone.tags.iter().find_map(|tag| ScalingRecord::parse(&run.spec.clone_prefix, tag));
-    record.is_some_and(|record| record.motive() != Motive::Manual)
+    record.is_some_and(|record| record.scaling_reason() != ScalingReason::Manual)
 }

@@ -20,8 +20,8 @@ use crate::control::worker::command::WaitingChange;
 use crate::control::worker::controller::evaluation::{Decided, Evaluation};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
-    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Motive, Observation,
-    Problem, Sample, ScalingRecord, Series, Unit,
+    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
+    Sample, ScalingReason, ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{
     CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, WatchedProblems,
@@ -373,7 +373,7 @@ impl ClusterState {
     /// headroom for peaks.
     pub(crate) fn only_lacks_reserve(&self) -> bool {
         let Some(Evaluation { diagnosis, decision, .. }) = &self.evaluation else { return false };
-        diagnosis.motive(decision, None) == Motive::MoreReserve
+        diagnosis.scaling_reason(decision, None) == ScalingReason::MoreReserve
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Driver, DriverError, unless_overdue};
 use crate::control::worker::controller::runner::OperationRunner;
 use crate::io::cloud::{Cloud, CloudError};
-use crate::model::cluster::{ClusterSpec, DropletId, Nonce, Reservation, Urgency, WaitingPerson};
+use crate::model::cluster::{ClusterSpec, DropletId, LockRequest, Nonce, Reservation, Urgency};
 use crate::model::policy::Refusal;
 
 const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -21,7 +21,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy)]
 pub enum TagKind {
     Reservation,
-    WaitingPerson(Urgency),
+    LockRequest(Urgency),
 }
 
 impl TagKind {
@@ -29,14 +29,14 @@ impl TagKind {
     fn time_to_renewal(self) -> Duration {
         match self {
             Self::Reservation => Reservation::LIFETIME / 3,
-            Self::WaitingPerson(_) => WaitingPerson::LIFETIME / 3,
+            Self::LockRequest(_) => LockRequest::LIFETIME / 3,
         }
     }
 
     fn purpose(self) -> &'static str {
         match self {
             Self::Reservation => "keep autoscaling from scaling down during the series",
-            Self::WaitingPerson(_) => "ask autoscaling to let this change go first",
+            Self::LockRequest(_) => "ask autoscaling to let this change go first",
         }
     }
 }
@@ -162,8 +162,8 @@ impl RenewedTag {
         let prefix = &self.spec.clone_prefix;
         match self.kind {
             TagKind::Reservation => Reservation::new(now, nonce, &self.host).tag(prefix),
-            TagKind::WaitingPerson(urgency) => {
-                WaitingPerson::new(now, urgency, nonce, &self.host).tag(prefix)
+            TagKind::LockRequest(urgency) => {
+                LockRequest::new(now, urgency, nonce, &self.host).tag(prefix)
             }
         }
     }

@@ -38,7 +38,7 @@ impl Driver<'_> {
         }
 
         let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
-        let kind = TagKind::WaitingPerson(change.urgency());
+        let kind = TagKind::LockRequest(change.urgency());
         let waiting_tag =
             RenewedTag::new(kind, &self.controller.runner(), base, self.stop.now.clone());
         // Delete the lock request as soon as the change releases the lock, because the request also

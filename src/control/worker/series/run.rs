@@ -206,8 +206,8 @@ impl Driver<'_> {
     ) -> Result<Arc<Observation>, DriverError> {
         loop {
             let observation = self.wait_for_turn(droplets, Purpose::Work).await?;
-            let person = observation.waiting_person(&self.controller.spec);
-            if person.is_none_or(|person| person.urgency < Urgency::Rollback) {
+            let request = observation.lock_request(&self.controller.spec);
+            if request.is_none_or(|request| request.urgency < Urgency::Rollback) {
                 return Ok(observation);
             }
             self.report_once("rollback", "Waiting for a rollback to go first");

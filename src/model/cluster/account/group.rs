@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Presence,
-    Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool,
+    ScalerHeartbeat, Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice::{self, ShellCommand};
 
@@ -301,15 +301,15 @@ impl Resources {
     /// Returns the machine that scales these droplets at the moment.
     fn scaling_host(&self, droplets: &[&Droplet]) -> Option<String> {
         let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
-        let mut presences: Vec<Presence> = tags
+        let mut scaler_heartbeats: Vec<ScalerHeartbeat> = tags
             .filter_map(|tag| match Tag::parse(tag)?.value {
-                TagValue::Presence(presence) => Some(presence),
+                TagValue::ScalerHeartbeat(heartbeat) => Some(heartbeat),
                 _ => None,
             })
             .collect();
-        presences.sort_by_key(|presence| (presence.at, !presence.is_on));
+        scaler_heartbeats.sort_by_key(|heartbeat| (heartbeat.at, !heartbeat.is_on));
 
-        let scaler = Presence::last_alive(presences.iter(), self.at)?;
+        let scaler = ScalerHeartbeat::last_alive(scaler_heartbeats.iter(), self.at)?;
         Some(scaler.host.clone())
     }
 
@@ -526,11 +526,11 @@ mod tests {
 
     #[test]
     fn a_cluster_of_another_machine_is_recognised_by_its_tags() {
-        let seen = Presence::new(Timestamp::UNIX_EPOCH, true, (1, 5), "bastion").tag("web");
+        let seen = ScalerHeartbeat::new(Timestamp::UNIX_EPOCH, true, (1, 5), "bastion").tag("web");
         let mut all = resources(&[&["web", &seen], &["web", "dropscale:clone:web:web"]]);
         all.balancers = vec![balancer("lb", &[0, 1])];
         assert_eq!(all.groups()[0].describe(), "load balancer, scaled by dropscale on bastion");
-        all.at += Presence::EXPIRY * 2;
+        all.at += ScalerHeartbeat::EXPIRY * 2;
         assert_eq!(all.groups()[0].describe(), "load balancer, managed by dropscale");
     }
 
@@ -538,8 +538,8 @@ mod tests {
     fn a_container_that_has_stopped_does_not_hide_its_successor() {
         let started_at = Timestamp::UNIX_EPOCH;
         let stopped_at = started_at + jiff::SignedDuration::from_secs(30);
-        let started = Presence::new(started_at, true, (1, 5), "new").tag("web");
-        let stopped = Presence::new(stopped_at, false, (1, 5), "old").tag("web");
+        let started = ScalerHeartbeat::new(started_at, true, (1, 5), "new").tag("web");
+        let stopped = ScalerHeartbeat::new(stopped_at, false, (1, 5), "old").tag("web");
         let mut all = resources(&[&["web", &stopped, &started]]);
         all.balancers = vec![balancer("lb", &[0])];
         all.at = stopped_at;

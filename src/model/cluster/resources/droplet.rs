@@ -167,7 +167,8 @@ impl Attachments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// The droplet that clones are copies of. It gets our lock and markers, and is never removed.
+    /// The droplet that clones are copies of. It gets our lock and cooldown tags, and is never
+    /// removed.
     Base,
     /// Created by dropscale for this cluster, or adopted. Scaling down may remove it.
     Clone,

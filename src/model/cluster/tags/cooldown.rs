@@ -7,25 +7,29 @@ use serde::Serialize;
 
 use crate::model::cluster::{Tag, TagValue, elapsed};
 
-/// The marker of `scale.go`, which starts the cooldown.
+/// The tag that starts the cooldown. `scale.go` writes and reads it too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Marker {
+pub struct CooldownTag {
     /// The time of the scaling.
     pub at: Timestamp,
 }
 
-impl Marker {
+impl CooldownTag {
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::Marker(marker) = Tag::of(prefix, tag)?.value { Some(marker) } else { None }
+        if let TagValue::CooldownTag(cooldown_tag) = Tag::of(prefix, tag)?.value {
+            Some(cooldown_tag)
+        } else {
+            None
+        }
     }
 
     pub fn tag(self, prefix: &str) -> String {
         format!("scaling-{prefix}-{}", self.at.as_second())
     }
 
-    /// Returns true if it is dated in the future by more than clocks may differ. Such a marker is
-    /// ignored.
+    /// Returns true if it is dated in the future by more than clocks may differ. Such a cooldown
+    /// tag is ignored.
     pub fn is_in_future(self, now: Timestamp) -> bool {
         elapsed(now, self.at) > Duration::from_secs(60)
     }
@@ -67,15 +71,15 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_in_the_future_is_ignored() {
+    fn a_cooldown_tag_in_the_future_is_ignored() {
         let interval = Duration::from_secs(120);
         let now = at(1_000_000);
         assert_eq!(
-            Marker { at: at(1_000_000 - 20) }.remaining(now, interval),
+            CooldownTag { at: at(1_000_000 - 20) }.remaining(now, interval),
             Some(Duration::from_secs(100))
         );
-        assert_eq!(Marker { at: at(1_000_000 - 120) }.remaining(now, interval), None);
-        assert_eq!(Marker { at: at(1_000_000 + 3600) }.remaining(now, interval), None);
-        assert_eq!(Marker { at: at(1_000_000 + 5) }.remaining(now, interval), Some(interval));
+        assert_eq!(CooldownTag { at: at(1_000_000 - 120) }.remaining(now, interval), None);
+        assert_eq!(CooldownTag { at: at(1_000_000 + 3600) }.remaining(now, interval), None);
+        assert_eq!(CooldownTag { at: at(1_000_000 + 5) }.remaining(now, interval), Some(interval));
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct TagKind {
     pub fields: &'static str,
     /// Parses the fields, which follow the start and the prefix.
     pub read: fn(&str) -> Option<TagValue<'_>>,
-    pub carrier: Carrier,
+    pub target: TagTarget,
     pub meaning: &'static str,
     pub end: &'static str,
     /// Who may remove it, besides the operation or command that ends it.
@@ -37,12 +37,12 @@ pub(crate) enum TagScope {
     /// Like `Prefix`, with `_release` after the clone prefix. No clone prefix contains `_`.
     ReleasePrefix,
     /// The clone prefix and `-` precede its only field.
-    MarkerPrefix,
+    CooldownPrefix,
 }
 
 /// The droplets that get a tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Carrier {
+pub(crate) enum TagTarget {
     Base,
     Clone,
     BaseOrClone,
@@ -111,14 +111,14 @@ impl TagKind {
             TagScope::Droplet | TagScope::ClusterTag | TagScope::Clones => "",
             TagScope::Prefix => "<prefix>:",
             TagScope::ReleasePrefix => "<prefix>_release:",
-            TagScope::MarkerPrefix => "<prefix>-",
+            TagScope::CooldownPrefix => "<prefix>-",
         };
-        let carrier = match self.carrier {
-            Carrier::Base => "base",
-            Carrier::Clone => "clone",
-            Carrier::BaseOrClone => "base, clone",
-            Carrier::Any => "any",
-            Carrier::None => "none",
+        let target = match self.target {
+            TagTarget::Base => "base",
+            TagTarget::Clone => "clone",
+            TagTarget::BaseOrClone => "base, clone",
+            TagTarget::Any => "any",
+            TagTarget::None => "none",
         };
         let removers = self.removers.iter().map(|remover| match remover {
             Remover::Person => "you",
@@ -129,7 +129,7 @@ impl TagKind {
 
         let fields = fields.replace('|', "\\|");
         let removers = removers.collect::<Vec<_>>().join(", ");
-        format!("| `{start}{prefix}{fields}` | {carrier} | {meaning} | {end} | {removers} |\n")
+        format!("| `{start}{prefix}{fields}` | {target} | {meaning} | {end} | {removers} |\n")
     }
 }
 

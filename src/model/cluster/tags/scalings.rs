@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use super::fields::{host_label, name_droplets, name_label, parse_name, parse_unix_seconds};
-use super::motive::{Motive, describe_word};
+use super::scaling_reason::{ScalingReason, describe_word};
 use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Droplet, Metric, Nonce, Tag, TagValue, Verb, elapsed};
 use crate::util::amount::plural;
@@ -226,7 +226,7 @@ impl ScalingRecord {
             {
                 start.to = start.to.saturating_add(record.to.saturating_sub(record.from));
                 start.droplets.extend(record.droplets.iter().cloned());
-                if start.motive() != Motive::Manual {
+                if start.scaling_reason() != ScalingReason::Manual {
                     start.part_of.clone_from(&record.part_of);
                 }
             } else {
@@ -253,15 +253,15 @@ impl ScalingRecord {
     pub(crate) fn describe_reason(&self) -> String {
         match &self.part_of {
             Some(LargerChange::Replacement(name)) => Verb::REPLACE.ongoing(name),
-            Some(LargerChange::Addition(_)) if self.motive() != Motive::Manual => {
+            Some(LargerChange::Addition(_)) if self.scaling_reason() != ScalingReason::Manual => {
                 format!("{}, extended by hand", self.reason)
             }
             _ => self.reason.to_string(),
         }
     }
 
-    pub(crate) fn motive(&self) -> Motive {
-        Motive::from(&self.reason)
+    pub(crate) fn scaling_reason(&self) -> ScalingReason {
+        ScalingReason::from(&self.reason)
     }
 
     /// Parses a tag that belongs to this clone prefix.
@@ -370,10 +370,13 @@ mod tests {
                 "Free memory 500 MB is below 800 MB",
             ),
             (RecordedReason::word("manual"), "requested by hand"),
-            (Motive::loss(&["web-2.example.com"], Loss::Off).into(), "web-2.example.com is off"),
-            (Motive::loss(&["web001", "web002"], Loss::Failed).into(), "2 droplets failed"),
-            (Motive::loss(&["load"], Loss::Detached).into(), "a droplet is out"),
-            (Motive::loss(&["a:b"], Loss::Failed).into(), "a droplet failed"),
+            (
+                ScalingReason::loss(&["web-2.example.com"], Loss::Off).into(),
+                "web-2.example.com is off",
+            ),
+            (ScalingReason::loss(&["web001", "web002"], Loss::Failed).into(), "2 droplets failed"),
+            (ScalingReason::loss(&["load"], Loss::Detached).into(), "a droplet is out"),
+            (ScalingReason::loss(&["a:b"], Loss::Failed).into(), "a droplet failed"),
             (RecordedReason::Word("full-moon".to_owned()), "full moon"),
         ] {
             let entry = entry(0, reason);
@@ -395,20 +398,20 @@ mod tests {
         };
         let prefix = "w".repeat(40);
         for _ in 0..1000 {
-            let longest_reason = Motive::loss(&[&"w".repeat(40)], Loss::Unhealthy);
+            let longest_reason = ScalingReason::loss(&[&"w".repeat(40)], Loss::Unhealthy);
             let parts = [
                 (longest_reason, None),
-                (Motive::Manual, Some(LargerChange::Replacement(name(&mut rng)))),
+                (ScalingReason::Manual, Some(LargerChange::Replacement(name(&mut rng)))),
                 (
-                    Motive::Manual,
+                    ScalingReason::Manual,
                     Some(LargerChange::Addition(entry(0, RecordedReason::word("manual")).at)),
                 ),
             ];
-            let (motive, part_of) = rng.choice(parts).unwrap();
+            let (scaling_reason, part_of) = rng.choice(parts).unwrap();
             let record = ScalingRecord {
                 host: "h".repeat(rng.usize(..=40)),
                 part_of,
-                ..entry(60, motive.into())
+                ..entry(60, scaling_reason.into())
             };
 
             let names: Vec<String> = (0..rng.usize(1..5)).map(|_| name(&mut rng)).collect();

@@ -1,10 +1,10 @@
-//! The last single run of `auto` on a machine. Its presence looks like that of a service, because a
-//! timer may run it again, so this tag tells the two apart. Earlier releases ignore it.
+//! The last single run of `auto` on a machine. Its heartbeat looks like that of a service, because
+//! a timer may run it again, so this tag tells the two apart. Earlier releases ignore it.
 
 use jiff::Timestamp;
 
 use super::fields::parse_unix_seconds;
-use crate::model::cluster::{ClusterSpec, Observation, Presence, Tag, TagValue};
+use crate::model::cluster::{ClusterSpec, Observation, ScalerHeartbeat, Tag, TagValue};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SingleRun {
@@ -38,7 +38,7 @@ impl Observation {
     /// Returns when a machine last ran `auto`, unless it has scaled continuously since.
     pub(crate) fn last_single_run(
         &self,
-        scaler: &Presence,
+        scaler: &ScalerHeartbeat,
         spec: &ClusterSpec,
     ) -> Option<Timestamp> {
         let runs = self.single_runs(spec).filter(|run| run.host == scaler.host);
@@ -48,12 +48,13 @@ impl Observation {
     /// Returns the machine that scales the cluster. A service takes precedence over a single run.
     pub(crate) fn main_scaler<'a>(
         &self,
-        oldest_first: impl DoubleEndedIterator<Item = &'a Presence> + Clone,
+        oldest_first: impl DoubleEndedIterator<Item = &'a ScalerHeartbeat> + Clone,
         spec: &ClusterSpec,
-    ) -> Option<&'a Presence> {
-        let services =
-            oldest_first.clone().filter(|presence| self.last_single_run(presence, spec).is_none());
-        Presence::last_alive(services, self.at)
-            .or_else(|| Presence::last_alive(oldest_first, self.at))
+    ) -> Option<&'a ScalerHeartbeat> {
+        let services = oldest_first
+            .clone()
+            .filter(|heartbeat| self.last_single_run(heartbeat, spec).is_none());
+        ScalerHeartbeat::last_alive(services, self.at)
+            .or_else(|| ScalerHeartbeat::last_alive(oldest_first, self.at))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::failure;
 use super::fields::parse_unix_seconds;
-use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
+use super::kind::{Remover, Sign, TagKind, TagScope, TagTarget};
 use super::learned::{LearnedLimit, LimitReset};
 use super::milestone::Milestone;
 use super::preparation;
@@ -13,9 +13,9 @@ use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, DetachRecord, FailureRecord, Lock, Marker, OperationTag, Pause, Presence,
-    Release, ReleaseRecord, Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest,
-    TemporaryLimits, WaitingPerson, WorkRecord,
+    Backoff, CaveatsTag, CooldownTag, DetachRecord, FailureRecord, Lock, LockRequest, OperationTag,
+    Pause, Release, ReleaseRecord, Reservation, ScalerHeartbeat, ScalingRecord, SingleRun,
+    SnapshotProof, SnapshotRequest, TemporaryLimits, WorkRecord,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -78,7 +78,7 @@ const MEMBERSHIP: &[TagKind] = &[
         read: |fields| {
             fields.rsplit_once(':').map(|(cluster, prefix)| TagValue::Ownership { cluster, prefix })
         },
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "The ownership tag: dropscale created or adopted the droplet, and may remove it",
         end: "never",
         removers: &[Remover::Undo],
@@ -89,7 +89,7 @@ const MEMBERSHIP: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Any,
+        target: TagTarget::Any,
         meaning: "The protection tag: the droplet or snapshot is never removed",
         end: "never, unless dropscale added it together with the detached or adding tag",
         removers: &[Remover::Person],
@@ -100,7 +100,7 @@ const MEMBERSHIP: &[TagKind] = &[
         scope: TagScope::ClusterTag,
         fields: "<cluster tag>",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::BaseOrClone,
+        target: TagTarget::BaseOrClone,
         meaning: "The serving tag: a load balancer from `init` sends it requests",
         end: "when it leaves the load balancer",
         removers: &[Remover::Person, Remover::Undo],
@@ -111,7 +111,7 @@ const MEMBERSHIP: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "`detach` took it out and protected it",
         end: "with `attach`",
         removers: &[],
@@ -125,7 +125,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>:<nonce><host in hex>",
         read: |fields| Lock::from_fields(fields).map(TagValue::Lock),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The lock",
         end: "with the operation, or after 5 minutes without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -133,10 +133,12 @@ const OPERATIONS: &[TagKind] = &[
     },
     TagKind {
         start: "scaling-",
-        scope: TagScope::MarkerPrefix,
+        scope: TagScope::CooldownPrefix,
         fields: "<time>",
-        read: |fields| parse_unix_seconds(fields).map(|at| TagValue::Marker(Marker { at })),
-        carrier: Carrier::Base,
+        read: |fields| {
+            parse_unix_seconds(fields).map(|at| TagValue::CooldownTag(CooldownTag { at }))
+        },
+        target: TagTarget::Base,
         meaning: "The cooldown tag, which `scale.go` also uses",
         end: "after the cooldown and `metrics_window`",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -147,7 +149,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Pending),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It is being added",
         end: "when it serves, or is deleted",
         removers: &[Remover::Adopt, Remover::CleanUp],
@@ -158,7 +160,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Adding),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It is being added, and DigitalOcean is still restoring its snapshot",
         end: "when an operation continues with it",
         removers: &[Remover::Adopt, Remover::CleanUp],
@@ -174,7 +176,7 @@ const OPERATIONS: &[TagKind] = &[
                 .ok()
                 .map(|seconds: u16| TagValue::Preparation(Duration::from_secs(seconds.into())))
         },
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "New clones need [`clone.prepare`](hooks.md#preparing-new-droplets), which takes \
                   this long. Machines without the setting change nothing",
         end: "never. A newly measured time replaces it",
@@ -186,7 +188,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It must not get requests yet",
         end: "when `clone.prepare` has succeeded",
         removers: &[Remover::Person],
@@ -197,7 +199,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Preparing),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "`clone.prepare` may be running on this queue worker. It drains once that [has \
                   ended](hooks.md#preparing-new-droplets)",
         end: "when the end of every run is known",
@@ -209,7 +211,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It has joined although `clone.check` [fails for all \
                   droplets](hooks.md#if-the-hook-cannot-pass)",
         end: "when it passes the hook",
@@ -221,7 +223,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<until>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Unconfirmed),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "Its addition [waits for the load balancer](api.md#slow-confirmations)",
         end: "after its addition",
         removers: &[Remover::CleanUp],
@@ -232,7 +234,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Draining),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It is being removed",
         end: "when it is deleted, or kept after all",
         removers: &[Remover::Adopt, Remover::CleanUp],
@@ -243,7 +245,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Finishing),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It [finishes its jobs](hooks.md#draining). Once it is idle, it also gets a \
                   draining tag with the same nonce. That tag has the time 0 if the clone was off",
         end: "when it is deleted",
@@ -255,7 +257,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::LastCheck),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It is about to be shut down. A response that shows this tag is recent enough for \
                   the [last check](api.md#keeping-a-clone)",
         end: "after that check",
@@ -267,7 +269,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "`clone.drain` failed when it last ran",
         end: "when the command works again",
         removers: &[Remover::Adopt, Remover::CleanUp],
@@ -278,7 +280,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::ClusterTag,
         fields: "<cluster tag>",
         read: |_| Some(TagValue::Leaving),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It is being removed. Only old versions write this tag",
         end: "when it is deleted",
         removers: &[Remover::Adopt, Remover::Undo],
@@ -289,7 +291,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::BaseOrClone,
+        target: TagTarget::BaseOrClone,
         meaning: "`reboot` or `run --rolling` took it out, and it has to be put back",
         end: "when it is back",
         removers: &[],
@@ -300,7 +302,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::BaseOrClone,
+        target: TagTarget::BaseOrClone,
         meaning: "It is being rebooted, and has to end up on and in service",
         end: "when it is back",
         removers: &[],
@@ -311,7 +313,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "`doctor --rehearse --report` measures how soon it appears",
         end: "with that run, or the next one",
         removers: &[],
@@ -324,7 +326,7 @@ const OPERATIONS: &[TagKind] = &[
         read: |fields| {
             fields.parse().is_ok_and(|id: u64| id.to_string() == fields).then_some(TagValue::Flag)
         },
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "`init` powered it off for a snapshot, and has to power it on",
         end: "when it is on",
         removers: &[],
@@ -335,7 +337,7 @@ const OPERATIONS: &[TagKind] = &[
         scope: TagScope::Clones,
         fields: "<cluster tag>:<prefix>",
         read: |fields| fields.contains(':').then_some(TagValue::Flag),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Its [firewalls](clusters.md#firewalls) are being extended to clones",
         end: "when clones have all of them, or none",
         removers: &[Remover::Person, Remover::Undo],
@@ -349,7 +351,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<number>:<state>:<version>:<version>[:extra]",
         read: |fields| Release::from_fields(fields).map(TagValue::Release),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The version in use and the other one. The state is `trial`, `accepted` or \
                   `rejected`",
         end: "with a higher number",
@@ -363,7 +365,7 @@ const RELEASES: &[TagKind] = &[
         read: |fields| {
             running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
         },
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "A release is running",
         end: "with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -376,7 +378,7 @@ const RELEASES: &[TagKind] = &[
         read: |fields| {
             running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
         },
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The same, for `deploy --renew`",
         end: "with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -389,7 +391,7 @@ const RELEASES: &[TagKind] = &[
         read: |fields| {
             running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at))
         },
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The same, from an old version that keeps no release record",
         end: "with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -400,7 +402,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::ReleasePrefix,
         fields: "<until>:<failures>:<class>",
         read: |fields| Backoff::from_fields(fields).map(TagValue::ReleaseBackoff),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Steps of the release have failed. This does not delay scaling",
         end: "at `<until>`, or with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -411,7 +413,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
         read: |fields| Milestone::BaseReturned.read(fields),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The base droplet [has returned](release-rules.md#the-base-droplet), so the release \
                   does not attach it again",
         end: "with the release",
@@ -423,7 +425,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
         read: |fields| Milestone::Busy.read(fields),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The release no longer [waits for less load](release-rules.md#under-load)",
         end: "with the release",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -436,7 +438,7 @@ const RELEASES: &[TagKind] = &[
         read: |fields| {
             replaces_from_fields(fields).map(|(droplet, at)| TagValue::Replaces(droplet, at))
         },
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "It takes the place of this droplet",
         end: "with the release at the latest",
         removers: &[Remover::Adopt, Remover::CleanUp],
@@ -447,7 +449,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<number>:<time>:<droplet ID>:<snapshot ID>:<checksum of its name>",
         read: approval_from_fields,
-        carrier: Carrier::None,
+        target: TagTarget::None,
         meaning: "The confirmed plan lets this release [delete the \
                   snapshot](release-rules.md#deleting-old-snapshots)",
         end: "with the release, or after 30 days",
@@ -459,7 +461,7 @@ const RELEASES: &[TagKind] = &[
         scope: TagScope::Droplet,
         fields: "",
         read: |_| Some(TagValue::Flag),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "A release took it out of the load balancer",
         end: "when it is back",
         removers: &[],
@@ -473,7 +475,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<until>",
         read: |fields| parse_unix_seconds(fields).map(|until| TagValue::Pause(Pause { until })),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Autoscaling is paused",
         end: "at `<until>`, or with `resume`",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -484,7 +486,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<until>:<nonce>:<host>",
         read: |fields| Reservation::from_fields(fields).map(TagValue::Reservation),
-        carrier: Carrier::BaseOrClone,
+        target: TagTarget::BaseOrClone,
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
                   has it while `replace` replaces it, and any droplet while `attach` or \
                   `power-on` waits for it without the lock. With the nonce of the lock, it \
@@ -497,8 +499,8 @@ const AUTOSCALING: &[TagKind] = &[
         start: "dropscale-waiting:",
         scope: TagScope::Prefix,
         fields: "<until>:<next|now|rollback>:<nonce>:<host>",
-        read: |fields| WaitingPerson::from_fields(fields).map(TagValue::Waiting),
-        carrier: Carrier::Base,
+        read: |fields| LockRequest::from_fields(fields).map(TagValue::Waiting),
+        target: TagTarget::Base,
         meaning: "A person waits for the lock, so autoscaling starts no operation. With `now`, its \
                   addition [steps aside](scaling.md#while-autoscaling-is-busy). With `rollback`, \
                   a release does too",
@@ -511,7 +513,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>:<until>:<requests>:<adds|keeps|assumed>:<size>",
         read: |fields| LearnedLimit::from_fields(fields).map(TagValue::LearnedLimit),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "The [learned limit](autoscaling-rules.md#the-learned-limit), in requests a \
                   second for each droplet",
         end: "at `<until>` unless it is renewed, when droplets serve more, or with \
@@ -524,7 +526,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>",
         read: |fields| LimitReset::from_fields(fields).map(TagValue::LimitReset),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "`limits --forget` has erased the learned limit. Only later samples teach one",
         end: "after 9 days, or with a newer one",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -535,7 +537,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>[:base]",
         read: |fields| DetachRecord::from_fields(fields).map(TagValue::DetachRecord),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "`detach` has taken a droplet out, so [earlier \
                   errors](autoscaling-rules.md#after-you-take-a-droplet-out) add no clone and set no \
                   limit. With `base`, that was the base droplet, which then sends no alert",
@@ -548,7 +550,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>:<until>:<min>:<max>",
         read: |fields| TemporaryLimits::from_fields(fields).map(TagValue::Limits),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Temporary limits. An empty limit follows the schedule",
         end: "at `<until>`, or with newer limits",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -559,7 +561,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<until>:<failures>:<class>",
         read: |fields| Backoff::from_fields(fields).map(TagValue::Backoff),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Additions have failed, so autoscaling waits",
         end: "at `<until>`. The tag stays a while longer, to count failures in a row",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -570,7 +572,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<work>:<since>:<time>:<until>:<failures>:<class>:<step>:<droplets>:<answer>",
         read: |fields| Some(TagValue::Failure(Box::new(FailureRecord::from_fields(fields)?))),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "Says why `add`, `remove`, `finish` or `release` has failed, and until when that \
                   waits. The answer is DigitalOcean's",
         end: "when the work succeeds, or is no longer needed",
@@ -581,8 +583,8 @@ const AUTOSCALING: &[TagKind] = &[
         start: "dropscale-seen:",
         scope: TagScope::Prefix,
         fields: "<time>:<on|off>:<min>:<max>:<host>",
-        read: |fields| Presence::from_fields(fields).map(TagValue::Presence),
-        carrier: Carrier::Base,
+        read: |fields| ScalerHeartbeat::from_fields(fields).map(TagValue::ScalerHeartbeat),
+        target: TagTarget::Base,
         meaning: "This machine scales the cluster, or has stopped. It renews the tag every 20 \
                   minutes",
         end: "after 45 minutes. The newest one stays",
@@ -594,7 +596,7 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>:once:<host>",
         read: |fields| SingleRun::from_fields(fields).map(TagValue::SingleRun),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "This machine ran `auto` once",
         end: "after 45 minutes",
         removers: &[Remover::CleanUp, Remover::Undo],
@@ -608,7 +610,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>:<from>:<to>:<reason>:<host>__<names>__<part>",
         read: |fields| ScalingRecord::from_fields(fields).map(TagValue::ScalingRecord),
-        carrier: Carrier::Clone,
+        target: TagTarget::Clone,
         meaning: "A scaling record, with the names of up to three droplets. Only the steps of `replace` \
                   and the extension of an addition have a part. A removal's record is on no droplet",
         end: "after a week, or 100 newer ones",
@@ -620,7 +622,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<time>-<ms>:<nonce>:<task>:<step>:<result>:<droplet IDs>:<name>:<host>",
         read: |fields| Some(TagValue::WorkRecord(Box::new(WorkRecord::from_fields(fields)?))),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "A work record, with the ID, the droplets and the result of an operation. The \
                   records of additions and removals are on no droplet. Of all other records, the base \
                   droplet only has the newest",
@@ -633,7 +635,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "…:<verdict>:<host>",
         read: |fields| ReleaseRecord::from_fields(fields).map(TagValue::ReleaseRecord),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "A release record, for `history`: versions, options, verdict and machine. Only \
                   the newest is on a droplet",
         end: "after 20 newer ones",
@@ -645,7 +647,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<number>:<time>:<errors>:<responses>:<letters>",
         read: |fields| CaveatsTag::from_fields(fields).map(TagValue::Caveats),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "What the result of the last release adds to its verdict: unusual server errors, \
                   an overload (`o`), a hook that cannot pass (`h`), sticky sessions (`s`), \
                   unanswered requests (`u`) or a rise of 4xx (`c` and a percentage)",
@@ -658,7 +660,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<droplet ID>:<time>:<checksum of its name>",
         read: |fields| SnapshotRequest::from_fields(fields).map(TagValue::SnapshotRequest),
-        carrier: Carrier::Base,
+        target: TagTarget::Base,
         meaning: "`deploy` has started to take this snapshot",
         end: "with the next release, or after 30 days if a newer one has replaced it",
         removers: &[Remover::Person, Remover::CleanUp, Remover::Undo],
@@ -669,7 +671,7 @@ const RECORDS: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<droplet ID>:<snapshot ID>:<checksum of its name>",
         read: |fields| SnapshotProof::from_fields(fields).map(TagValue::SnapshotProof),
-        carrier: Carrier::None,
+        target: TagTarget::None,
         meaning: "`deploy` took this snapshot, so `release.keep_snapshots` may delete it",
         end: "with the first release after the snapshot is gone",
         removers: &[Remover::Person, Remover::Undo],

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use super::table::{EXTENDING, SECTIONS};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, ClusterSpec, DetachRecord, DropletId, FailureRecord, LearnedLimit,
-    LimitReset, Lock, Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord,
-    Reservation, ScalingRecord, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
-    WaitingPerson, WorkRecord,
+    Backoff, CaveatsTag, ClusterSpec, CooldownTag, DetachRecord, DropletId, FailureRecord,
+    LearnedLimit, LimitReset, Lock, LockRequest, MilestoneTag, OperationTag, Pause, Release,
+    ReleaseRecord, Reservation, ScalerHeartbeat, ScalingRecord, SingleRun, SnapshotProof,
+    SnapshotRequest, TemporaryLimits, WorkRecord,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -42,7 +42,7 @@ pub(crate) enum TagValue<'a> {
         prefix: &'a str,
     },
     Lock(Lock),
-    Marker(Marker),
+    CooldownTag(CooldownTag),
     Pending(OperationTag),
     Adding(OperationTag),
     Preparing(OperationTag),
@@ -56,14 +56,14 @@ pub(crate) enum TagValue<'a> {
     Preparation(Duration),
     Pause(Pause),
     Reservation(Reservation),
-    Waiting(WaitingPerson),
+    Waiting(LockRequest),
     LearnedLimit(LearnedLimit),
     LimitReset(LimitReset),
     DetachRecord(DetachRecord),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Failure(Box<FailureRecord>),
-    Presence(Presence),
+    ScalerHeartbeat(ScalerHeartbeat),
     SingleRun(SingleRun),
     Release(Release),
     /// The number with which a running release started, and when.
@@ -125,7 +125,7 @@ impl<'a> Tag<'a> {
                 let prefix = release_prefix.strip_suffix(OF_RELEASE)?;
                 (prefix, fields)
             }
-            TagScope::MarkerPrefix => rest.rsplit_once('-')?,
+            TagScope::CooldownPrefix => rest.rsplit_once('-')?,
         };
         let value = (kind.read)(fields)?;
         Some(Self { kind, prefix: Some(prefix), value })
@@ -152,8 +152,8 @@ impl TagValue<'_> {
             | Self::Finishing(operation)
             | Self::LastCheck(operation) => Some(TagTime::Written(operation.at)),
             Self::Lock(Lock { at, .. })
-            | Self::Marker(Marker { at })
-            | Self::Presence(Presence { at, .. })
+            | Self::CooldownTag(CooldownTag { at })
+            | Self::ScalerHeartbeat(ScalerHeartbeat { at, .. })
             | Self::SingleRun(SingleRun { at, .. })
             | Self::Releasing(_, at)
             | Self::Milestone(MilestoneTag { at, .. })
@@ -162,7 +162,7 @@ impl TagValue<'_> {
             Self::Pause(Pause { until })
             | Self::Unconfirmed(OperationTag { at: until, .. })
             | Self::Reservation(Reservation { until, .. })
-            | Self::Waiting(WaitingPerson { until, .. })
+            | Self::Waiting(LockRequest { until, .. })
             | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
@@ -213,7 +213,7 @@ impl ClusterSpec {
                 TagScope::Droplet
                 | TagScope::Prefix
                 | TagScope::ReleasePrefix
-                | TagScope::MarkerPrefix => false,
+                | TagScope::CooldownPrefix => false,
             }
         })
     }

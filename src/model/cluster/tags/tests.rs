@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use proptest::prelude::*;
 
-use super::kind::{Carrier, TagKind, TagScope};
+use super::kind::{TagKind, TagScope, TagTarget};
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::*;
 
@@ -58,10 +58,10 @@ fn only_tags_that_this_version_cannot_read_are_unknown() {
 
 #[test]
 fn tags_of_another_prefix_are_ignored() {
-    assert_eq!(Marker::parse("web", "scaling-web2-1763935200"), None);
-    assert_eq!(Marker::parse("web", "scaling-web-"), None);
-    assert_eq!(Marker::parse("web", "scaling-web-soon"), None);
-    assert_eq!(Marker::parse("web", "scaling-web--5"), None);
+    assert_eq!(CooldownTag::parse("web", "scaling-web2-1763935200"), None);
+    assert_eq!(CooldownTag::parse("web", "scaling-web-"), None);
+    assert_eq!(CooldownTag::parse("web", "scaling-web-soon"), None);
+    assert_eq!(CooldownTag::parse("web", "scaling-web--5"), None);
     assert_eq!(Lock::parse("web", "dropscale:claim:web2:1763935200:00"), None);
 }
 
@@ -78,8 +78,8 @@ proptest! {
         let nonce = Nonce::new(0x1111);
         let lock = Lock::new(at, nonce).with_host(&other);
         let backoff = Backoff { until: at, failures: 1, class: FailureClass::Api };
-        prop_assert_eq!(Marker::parse(&own, &Marker { at }.tag(&own)), Some(Marker { at }));
-        prop_assert_eq!(Marker::parse(&other, &Marker { at }.tag(&own)), None);
+        prop_assert_eq!(CooldownTag::parse(&own, &CooldownTag { at }.tag(&own)), Some(CooldownTag { at }));
+        prop_assert_eq!(CooldownTag::parse(&other, &CooldownTag { at }.tag(&own)), None);
         prop_assert_eq!(Lock::parse(&own, &lock.tag(&own)), Some(lock.clone()));
         prop_assert_eq!(Lock::parse(&other, &lock.tag(&own)), None);
         prop_assert_eq!(Backoff::parse(&own, &backoff.tag(&own)), Some(backoff));
@@ -120,7 +120,7 @@ fn examples(prefix: &str) -> Vec<String> {
         format!("{SERVING}web"),
         DETACHED_TAG.to_owned(),
         Lock::new(at, nonce).with_host("bastion").tag(prefix),
-        Marker { at }.tag(prefix),
+        CooldownTag { at }.tag(prefix),
         operation.pending(),
         operation.adding(),
         preparation_tag(prefix, std::time::Duration::from_secs(45)),
@@ -150,7 +150,7 @@ fn examples(prefix: &str) -> Vec<String> {
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
         Reservation::new(at, Nonce::new(7), "bastion").tag(prefix),
-        WaitingPerson::new(at, Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
+        LockRequest::new(at, Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
         LearnedLimit::new(
             at,
             std::time::Duration::from_hours(25),
@@ -164,7 +164,7 @@ fn examples(prefix: &str) -> Vec<String> {
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         format!("dropscale-failed:{prefix}:finish:5:65:185:2:refused:delete:7-9:422:It_is_locked"),
-        Presence::new(at, true, (2, 12), "bastion").tag(prefix),
+        ScalerHeartbeat::new(at, true, (2, 12), "bastion").tag(prefix),
         SingleRun { at, host: "bastion".to_owned() }.tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         format!("dropscale-work:{prefix}:5-250:07:reboot:2-8-1-0a:9-done:7-9:web003:ci-7"),
@@ -192,7 +192,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Flag | TagValue::Leaving => continue,
             TagValue::Ownership { cluster, prefix } => ownership_tag(cluster, prefix),
             TagValue::Lock(lock) => lock.tag(prefix),
-            TagValue::Marker(marker) => marker.tag(prefix),
+            TagValue::CooldownTag(cooldown_tag) => cooldown_tag.tag(prefix),
             TagValue::Pending(operation) => operation.pending(),
             TagValue::Adding(operation) => operation.adding(),
             TagValue::Draining(operation) => operation.draining(),
@@ -202,14 +202,14 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::LastCheck(operation) => operation.last_check(),
             TagValue::Pause(pause) => pause.tag(prefix),
             TagValue::Reservation(hold) => hold.tag(prefix),
-            TagValue::Waiting(person) => person.tag(prefix),
+            TagValue::Waiting(request) => request.tag(prefix),
             TagValue::LearnedLimit(limit) => limit.tag(prefix),
             TagValue::LimitReset(reset) => reset.tag(prefix),
             TagValue::DetachRecord(detach) => detach.tag(prefix),
             TagValue::Limits(limits) => limits.tag(prefix),
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Failure(record) => record.tag(prefix),
-            TagValue::Presence(presence) => presence.tag(prefix),
+            TagValue::ScalerHeartbeat(heartbeat) => heartbeat.tag(prefix),
             TagValue::SingleRun(run) => run.tag(prefix),
             TagValue::Release(release) => release.tag(prefix),
             TagValue::Releasing(number, at) if text.contains("deploying") => {
@@ -245,7 +245,7 @@ fn the_columns_of_a_row_agree() {
             "{}",
             kind.start
         );
-        assert!(!kind.shows(Sign::Base) || kind.carrier == Carrier::Base, "{}", kind.start);
+        assert!(!kind.shows(Sign::Base) || kind.target == TagTarget::Base, "{}", kind.start);
     }
 }
 
@@ -273,7 +273,7 @@ impl HandKept<'_> {
         ])
     }
 
-    fn is_marker(&self) -> bool {
+    fn is_cooldown_tag(&self) -> bool {
         self.0.strip_prefix("scaling-web-").and_then(super::fields::parse_unix_seconds).is_some()
     }
 
@@ -306,8 +306,8 @@ impl HandKept<'_> {
         self.has("dropscale-deploy:", "web", |rest| ReleaseRecord::from_fields(rest).is_some())
     }
 
-    fn is_presence(&self) -> bool {
-        self.has("dropscale-seen:", "web", |rest| Presence::from_fields(rest).is_some())
+    fn is_heartbeat(&self) -> bool {
+        self.has("dropscale-seen:", "web", |rest| ScalerHeartbeat::from_fields(rest).is_some())
     }
 
     fn is_replaces(&self) -> bool {
@@ -343,7 +343,7 @@ impl HandKept<'_> {
 
     fn is_base(&self) -> bool {
         let is_waiting =
-            self.is_marker() || self.is_backoff("web") || self.is_pause_or_limits("web");
+            self.is_cooldown_tag() || self.is_backoff("web") || self.is_pause_or_limits("web");
         is_waiting || self.is_lock("web") || self.is_release() || self.is_releasing("web")
     }
 
@@ -364,9 +364,9 @@ impl HandKept<'_> {
             self.is_unfinished() || self.is_operation(&["dropscale-check:"]) || self.is_replaces();
         is_on_clone
             || self.is_lock("web")
-            || self.is_marker()
+            || self.is_cooldown_tag()
             || self.is_releasing("web")
-            || self.is_presence()
+            || self.is_heartbeat()
     }
 
     fn has_deadline(&self) -> bool {
@@ -378,7 +378,7 @@ impl HandKept<'_> {
             self.has("dropscale-log:", "web", |rest| ScalingRecord::from_fields(rest).is_some());
         self.is_base()
             || self.is_record()
-            || self.is_presence()
+            || self.is_heartbeat()
             || is_log
             || self.is_backoff("web_release")
     }
@@ -408,7 +408,7 @@ fn the_table_answers_like_the_lists_before_it() {
     let mut rng = fastrand::Rng::with_seed(1);
     let mut examples = ["web", "web", "web-", "we", "web-1"].map(examples).concat();
     examples.retain(|text| HandKept(text).is_reserved() && !HandKept(text).is_unknown());
-    // The tag of a single run is newer than the lists, but starts like a presence.
+    // The tag of a single run is newer than the lists, but starts like a heartbeat.
     examples.retain(|text| !text.contains(":once:"));
     assert_eq!(examples.len(), 5 * 29);
     for _ in 0..20_000 {

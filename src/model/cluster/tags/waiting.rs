@@ -31,8 +31,9 @@ impl Urgency {
     }
 }
 
+/// The tag by which a person's change asks for the lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WaitingPerson {
+pub(crate) struct LockRequest {
     pub until: Timestamp,
     pub urgency: Urgency,
     /// Keeps the tags of two people apart.
@@ -40,7 +41,7 @@ pub(crate) struct WaitingPerson {
     pub host: String,
 }
 
-impl WaitingPerson {
+impl LockRequest {
     /// How long the tag outlives a process that was killed, at most.
     pub const LIFETIME: Duration = Duration::from_secs(45);
 
@@ -81,7 +82,7 @@ impl WaitingPerson {
     /// Returns everyone whom these tags name, including those whose time has ended.
     pub fn parse_all(spec: &ClusterSpec, tags: &[String]) -> Vec<Self> {
         let parse = |tag: &String| match Tag::of(&spec.clone_prefix, tag)?.value {
-            TagValue::Waiting(person) => Some(person),
+            TagValue::Waiting(request) => Some(request),
             _ => None,
         };
         tags.iter().filter_map(parse).collect()
@@ -91,12 +92,12 @@ impl WaitingPerson {
     /// droplet.
     pub fn find(spec: &ClusterSpec, tags: &[String], now: Timestamp) -> Option<Self> {
         let mut waiting = Self::parse_all(spec, tags);
-        waiting.retain(|person| person.applies(now));
-        let has_rollback = waiting.iter().any(|person| person.urgency == Urgency::Rollback);
+        waiting.retain(|request| request.applies(now));
+        let has_rollback = waiting.iter().any(|request| request.urgency == Urgency::Rollback);
         if has_rollback && is_rollback_behind_open_lock(spec, tags, now) {
-            waiting.retain(|person| person.urgency != Urgency::Rollback);
+            waiting.retain(|request| request.urgency != Urgency::Rollback);
         }
-        waiting.into_iter().max_by_key(|person| person.urgency)
+        waiting.into_iter().max_by_key(|request| request.urgency)
     }
 }
 
@@ -122,7 +123,7 @@ impl Observation {
         base.is_some_and(|base| is_rollback_behind_open_lock(spec, &base.droplet.tags, self.at))
     }
 
-    pub(crate) fn waiting_person(&self, spec: &ClusterSpec) -> Option<WaitingPerson> {
-        WaitingPerson::find(spec, &self.base_member()?.droplet.tags, self.at)
+    pub(crate) fn lock_request(&self, spec: &ClusterSpec) -> Option<LockRequest> {
+        LockRequest::find(spec, &self.base_member()?.droplet.tags, self.at)
     }
 }

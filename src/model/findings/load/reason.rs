@@ -12,8 +12,8 @@ use crate::util::text::fit_name;
 impl LoadText<'_> {
     pub fn explain(&self, observation: Option<&Observation>) -> Explanation {
         let Self { diagnosis, decision, .. } = *self;
-        let motive = diagnosis.motive(decision, observation);
-        let mut explanation = Explanation { motive, ..decision.explain(observation) };
+        let scaling_reason = diagnosis.scaling_reason(decision, observation);
+        let mut explanation = Explanation { scaling_reason, ..decision.explain(observation) };
 
         if let Some(Adjustment { basis, .. }) = diagnosis.deciding(decision) {
             explanation.cause = self.describe_reason(basis).into();
@@ -79,7 +79,7 @@ impl LoadText<'_> {
     }
 
     fn describe_step_of_health_trial(&self) -> Option<String> {
-        self.diagnosis.motive_of_health_trial(self.decision)?;
+        self.diagnosis.reason_of_health_trial(self.decision)?;
         Some(match &self.diagnosis.health_trial.as_ref()?.step {
             TrialStep::Failed { name, .. } => {
                 format!("{} fails the health check too", fit_name(name, NAME_WIDTH))

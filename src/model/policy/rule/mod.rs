@@ -11,8 +11,8 @@
 //! 5. The `limits` cap the number, and any refusal holds the change back. `common_step` and
 //!    `unknown_source` delay a removal while a metric source is late or unknown.
 //!
-//! `motive` then chooses the scaling reason that the record stores, and `need` has the figures of
-//! each metric.
+//! `scaling_reason` then chooses the reason that the scaling record stores, and `need` has the
+//! figures of each metric.
 
 mod common_step;
 pub(super) mod decide;
@@ -20,9 +20,9 @@ pub(super) mod evaluate;
 mod exception;
 pub(super) mod forecast;
 mod limits;
-mod motive;
 mod need;
 mod request_cost;
+mod scaling_reason;
 pub(super) mod stepwise;
 pub(super) mod surge;
 pub mod target;

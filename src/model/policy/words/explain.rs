@@ -6,8 +6,8 @@ use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
 use crate::model::cluster::{
-    Advice, Member, Metric, Motive, Observation, PROTECT_TAG, Role, ToAdvice, advise, elapsed,
-    format_duration, format_time_left, short_list,
+    Advice, Member, Metric, Observation, PROTECT_TAG, Role, ScalingReason, ToAdvice, advise,
+    elapsed, format_duration, format_time_left, short_list,
 };
 use crate::model::policy::refusal::titles;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
@@ -25,7 +25,7 @@ pub struct Explanation {
     pub(crate) counts: [usize; 2],
     pub(crate) cause: Advice,
     /// What the rule has chosen for the scaling record.
-    pub(crate) motive: Motive,
+    pub(crate) scaling_reason: ScalingReason,
     /// The droplets that stay because of the diagnosis, although the rule asks for a change.
     pub(crate) keeps: Option<usize>,
 }
@@ -88,7 +88,7 @@ impl Decision {
         Explanation {
             counts: self.serving_counts(observation),
             cause,
-            motive: self.motive(observation),
+            scaling_reason: self.scaling_reason(observation),
             keeps: None,
         }
     }
@@ -189,8 +189,8 @@ impl Decision {
     }
 
     /// Names the droplets that an addition makes up for, and what their loss has done.
-    fn explain_loss(&self, motive: Motive) -> String {
-        let lost = motive.describe();
+    fn explain_loss(&self, scaling_reason: ScalingReason) -> String {
+        let lost = scaling_reason.describe();
         let effect = match self.reason {
             Reason::Target { need } => need.measured(self),
             Reason::BelowMinimum { min } => format!("and the minimum is {min}"),

@@ -1,10 +1,10 @@
-//! `scale.go` with its faults: it knows only the marker, checks and then acts, names clones by
-//! their number, deletes them without detaching them, and abandons clones after errors.
+//! `scale.go` with its faults: it knows only the cooldown tag, checks and then acts, names clones
+//! by their number, deletes them without detaching them, and abandons clones after errors.
 
 use std::time::Duration;
 
 use dropscale::cloud::{Cloud, NewDroplet, Result};
-use dropscale::cluster::{Droplet, DropletId, DropletStatus, Marker};
+use dropscale::cluster::{CooldownTag, Droplet, DropletId, DropletStatus};
 use dropscale::simulator::SimulatedCloud;
 use tokio::time::sleep;
 
@@ -29,21 +29,22 @@ impl Living {
             return Ok(());
         };
         let now = self.run.world.clock().now();
-        if let Some(marker) = base.tags.iter().find_map(|tag| Marker::parse(prefix, tag)) {
-            if marker.remaining(now, plan.policy.scaling_interval).is_some()
-                || marker.is_in_future(now)
+        if let Some(cooldown_tag) = base.tags.iter().find_map(|tag| CooldownTag::parse(prefix, tag))
+        {
+            if cooldown_tag.remaining(now, plan.policy.scaling_interval).is_some()
+                || cooldown_tag.is_in_future(now)
             {
                 return Ok(());
             }
-            cloud.delete_tag(&marker.tag(prefix)).await?;
+            cloud.delete_tag(&cooldown_tag.tag(prefix)).await?;
         }
         let may_act = if busy { droplets.len() < plan.policy.max } else { droplets.len() > 1 };
         if !may_act {
             return Ok(());
         }
-        let marker = Marker { at: now }.tag(prefix);
-        cloud.create_tag(&marker).await?;
-        cloud.tag_droplet(&marker, base.id).await?;
+        let cooldown_tag = CooldownTag { at: now }.tag(prefix);
+        cloud.create_tag(&cooldown_tag).await?;
+        cloud.tag_droplet(&cooldown_tag, base.id).await?;
         if busy {
             self.grow(cloud, base, droplets.len()).await
         } else {

@@ -25,8 +25,8 @@ use crate::control::scaling::run::{DropletWork, Run, locked};
 use crate::control::scaling::{Kind, Origin};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
-    DropletId, FailureClass, Lock, Member, Membership, REBOOTING_TAG, ROLLING_TAG, Reservation,
-    Stage, Tag, TagValue, Urgency, WaitingPerson, format_duration,
+    DropletId, FailureClass, Lock, LockRequest, Member, Membership, REBOOTING_TAG, ROLLING_TAG,
+    Reservation, Stage, Tag, TagValue, Urgency, format_duration,
 };
 
 /// How often the operation's own progress is checked. A shorter wait does not open the lock.
@@ -142,7 +142,7 @@ impl DropletWork<'_> {
                 self.note(format!("waiting for another operation{place}"));
                 if Instant::now() >= next_request {
                     requests.push(ask_for_turn(run, second).await);
-                    next_request = Instant::now() + WaitingPerson::LIFETIME / 3;
+                    next_request = Instant::now() + LockRequest::LIFETIME / 3;
                 }
             } else {
                 // Renew now, because a renewal during the acquisition would delay its reads by
@@ -177,8 +177,8 @@ fn new_second_lock(run: &Run, base: DropletId) -> Lease {
 /// only takes longer.
 async fn ask_for_turn(run: &Run, lease: &Lease) -> String {
     let now = run.cloud.clock().now();
-    let person = WaitingPerson::new(now, Urgency::Now, run.nonce.clone(), &run.host);
-    let tag = person.tag(&run.spec.clone_prefix);
+    let request = LockRequest::new(now, Urgency::Now, run.nonce.clone(), &run.host);
+    let tag = request.tag(&run.spec.clone_prefix);
     run.attempt_without_lock(run.lock.cloud.add_tag(&tag, lease.base)).await;
     tag
 }

@@ -5,7 +5,7 @@
 //! release.
 //!
 //! `Change::urgency` says which changes go first. A command asks for the lock in
-//! `worker::driver::urgent`, with a `WaitingPerson` tag, and the interface in
+//! `worker::driver::urgent`, with a `LockRequest` tag, and the interface in
 //! `worker::control_loop::cluster_task::waiting`. Afterwards, a recovery continues each clone from
 //! its `Handover`. That recovery needs the lock, and so does a new addition. So `attach` and
 //! `power-on` give it up before they wait for their droplet, and only leave a `Reservation` on
@@ -33,7 +33,7 @@ use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::run::{DropletWork, Run, locked};
 use crate::control::scaling::{Kind, Origin};
 use crate::model::cluster::{
-    DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces,
+    DropletId, LockRequest, Observation, Urgency, elapsed, parse_replaces,
 };
 use crate::model::policy::{Holder, Refusal};
 
@@ -113,7 +113,7 @@ impl DropletWork<'_> {
 
 /// Refuses autoscaling's operation while a person waits for the lock. Lists may not show the
 /// person's tag yet, so this needs the tags from a request for the base droplet itself.
-pub(super) fn check_waiting_person(run: &Run, base_tags: &[String]) -> Result<(), Refusal> {
+pub(super) fn check_lock_request(run: &Run, base_tags: &[String]) -> Result<(), Refusal> {
     if run.operation.gives_way() {
         let is_beside = run.lock.first.get().is_some_and(Lease::is_beside_open_lock);
         return give_turn(run, Urgency::before_autoscaling(is_beside), base_tags);
@@ -148,10 +148,10 @@ pub(super) fn choose_precedence(
 /// Refuses if a person waits with at least this urgency.
 fn give_turn(run: &Run, needed: Urgency, base_tags: &[String]) -> Result<(), Refusal> {
     let now = run.cloud.clock().now();
-    match find_waiting_person(run, base_tags) {
-        Some(person) if person.urgency >= needed => Err(Refusal::PersonWaiting(Holder {
-            expires_in: elapsed(now, person.until),
-            host: Some(person.host),
+    match find_lock_request(run, base_tags) {
+        Some(request) if request.urgency >= needed => Err(Refusal::PersonWaiting(Holder {
+            expires_in: elapsed(now, request.until),
+            host: Some(request.host),
         })),
         _ => Ok(()),
     }
@@ -222,7 +222,7 @@ async fn waits_elsewhere(run: &Run, needed: Urgency) -> bool {
         return false;
     }
     let Ok(base) = run.cloud.droplet_once(base).await else { return false };
-    find_waiting_person(run, &base.tags).is_some_and(|person| person.urgency >= needed)
+    find_lock_request(run, &base.tags).is_some_and(|request| request.urgency >= needed)
 }
 
 /// Returns true if DigitalOcean has created a clone that an earlier addition has handed over. Only
@@ -243,9 +243,9 @@ async fn holds_up_earlier_clone(run: &Run) -> bool {
 
 /// Returns a person's request for the lock. Its tag can expire before a stale response shows it, so
 /// a tag also counts if it was valid one lag ago.
-fn find_waiting_person(run: &Run, base_tags: &[String]) -> Option<WaitingPerson> {
+fn find_lock_request(run: &Run, base_tags: &[String]) -> Option<LockRequest> {
     let now = run.cloud.clock().now();
-    let find = |at| WaitingPerson::find(&run.spec, base_tags, at);
+    let find = |at| LockRequest::find(&run.spec, base_tags, at);
     find(now).or_else(|| find(now - run.cloud.lag()))
 }
 

@@ -32,7 +32,7 @@ pub async fn acquire(run: &Run) -> Result<(Arc<Observation>, Plan), OperationErr
     });
     let mut base_tags = start.noting_delay(lease.acquire()).await?;
     let locked_at = Instant::now();
-    preemption::check_waiting_person(run, &base_tags)?;
+    preemption::check_lock_request(run, &base_tags)?;
     let first_read = run.reader.last().await;
     if !first_read.is_some_and(|seen| only_ends_additions(run, &seen)) {
         check_pause(run, &base_tags)?;

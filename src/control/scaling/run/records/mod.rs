@@ -21,8 +21,8 @@ use crate::control::scaling::run::Run;
 use crate::control::scaling::{Kind, OperationState, Outcome, Plan};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{
-    DropletId, LargerChange, Marker, Member, Motive, Observation, ScalingRecord, SettingTerms,
-    Task, WorkEnd, WorkRecord, WorkResult,
+    CooldownTag, DropletId, LargerChange, Member, Observation, ScalingReason, ScalingRecord,
+    SettingTerms, Task, WorkEnd, WorkRecord, WorkResult,
 };
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ const URGENT_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct OperationRecords {
     /// Writes work records, also while the lock is open or released.
     cloud: Arc<dyn Cloud>,
-    cooldown_tag: OnceLock<Marker>,
+    cooldown_tag: OnceLock<CooldownTag>,
     scaling_record: OnceLock<ScalingRecord>,
     scaling_work: Mutex<ScalingWork>,
     started_work: OnceLock<StartedWork>,
@@ -65,9 +65,9 @@ struct StartedWork {
 /// Returns the tag of the scaling record for a plan. A second plan extends the first one.
 pub fn scaling_tag(run: &Run, observation: &Observation, plan: &Plan) -> String {
     let first = run.records.scaling_record.get();
-    let motive = match run.operation.explanation() {
-        Some(explanation) if first.is_none() => explanation.motive,
-        _ => Motive::Manual,
+    let scaling_reason = match run.operation.explanation() {
+        Some(explanation) if first.is_none() => explanation.scaling_reason,
+        _ => ScalingReason::Manual,
     };
     let part_of = match first {
         Some(first) => Some(LargerChange::Addition(first.at)),
@@ -78,7 +78,8 @@ pub fn scaling_tag(run: &Run, observation: &Observation, plan: &Plan) -> String 
 
     let count_before = observation.members.iter().filter(|member| !member.is_draining()).count();
     let counts = (count_before, plan.count_after);
-    let record = ScalingRecord::new(run.cloud.clock().now(), counts, motive.into(), &run.host);
+    let record =
+        ScalingRecord::new(run.cloud.clock().now(), counts, scaling_reason.into(), &run.host);
     let record = ScalingRecord { part_of, ..record }.with_droplets(&names);
     run.records.scaling_record.get_or_init(|| record.clone());
     record.tag(&run.spec.clone_prefix)

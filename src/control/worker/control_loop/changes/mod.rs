@@ -224,7 +224,7 @@ impl Changes {
     /// Returns true if scaling has started since the last refresh without an operation.
     fn has_scaled(&mut self, observation: &Observation) -> bool {
         let previous = self.scaled_at;
-        let newest = observation.markers.iter().map(|marker| marker.at).max();
+        let newest = observation.cooldown_tags.iter().map(|cooldown_tag| cooldown_tag.at).max();
         if observation.lock().is_none() {
             self.scaled_at = newest;
         }

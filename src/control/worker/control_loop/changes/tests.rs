@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use super::*;
 use crate::control::scaling::tests::{policy, spec};
 use crate::model::cluster::{
-    Droplet, DropletStatus, Health, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag,
-    REBOOTING_TAG,
+    CooldownTag, Droplet, DropletStatus, Health, LoadBalancer, Lock, Membership, Nonce,
+    OperationTag, REBOOTING_TAG,
 };
 use crate::model::findings::findings;
 
@@ -87,14 +87,14 @@ fn droplets_that_others_add_or_remove_are_one_event() {
 
 #[test]
 fn a_removal_by_another_dropscale_is_no_warning() {
-    let removal = |prepare: fn(&mut Observation), markers| {
+    let removal = |prepare: fn(&mut Observation), cooldown_tags| {
         let mut changes = Changes::default();
         let mut seen = observation(1..=3, DropletStatus::Active);
         prepare(&mut seen);
         droplets(&mut changes, &seen);
         let events = droplets(
             &mut changes,
-            &Observation { markers, ..observation(1..=2, DropletStatus::Active) },
+            &Observation { cooldown_tags, ..observation(1..=2, DropletStatus::Active) },
         );
         events
             .iter()
@@ -110,7 +110,7 @@ fn a_removal_by_another_dropscale_is_no_warning() {
     };
     let planned = "Done: web003 was removed by another dropscale";
     assert_eq!(removal(drain, Vec::new()), planned);
-    assert_eq!(removal(|_| {}, vec![Marker { at: Timestamp::UNIX_EPOCH }]), planned);
+    assert_eq!(removal(|_| {}, vec![CooldownTag { at: Timestamp::UNIX_EPOCH }]), planned);
     assert_eq!(removal(|_| {}, Vec::new()), "Warning: web003 left the cluster");
 }
 

@@ -42,7 +42,7 @@ use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, 
 use crate::control::worker::command::Command;
 use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::evaluation::Evaluation;
-use crate::control::worker::controller::presence::{Autoscaling, announce};
+use crate::control::worker::controller::heartbeat::{Autoscaling, announce};
 use crate::control::worker::controller::runner::{Cancellation, OperationRunner};
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;

@@ -61,7 +61,7 @@ impl ClusterTask<'_> {
         // soon as that change is done.
         let observation = self.state.observation();
         let awaits_person = self.state.auto
-            && observation.is_some_and(|seen| seen.waiting_person(&self.state.spec).is_some());
+            && observation.is_some_and(|seen| seen.lock_request(&self.state.spec).is_some());
         let interval = if self.operation.is_some() || awaits_lock || awaits_person {
             self.interval_during_operation()
         } else if self.inbox.is_focused || self.state.auto {

@@ -312,7 +312,7 @@ impl ClusterTask<'_> {
     /// state's publisher alive, so that a stop waits until the tag is deleted.
     fn write_waiting_tag(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
-        let kind = TagKind::WaitingPerson(urgency);
+        let kind = TagKind::LockRequest(urgency);
         let waiting_tag = RenewedTag::new(kind, &self.runner, base, shared.stopped.clone());
         let ended: CancellationToken = shared.stopped.child_token();
         let guard = ended.clone().drop_guard();

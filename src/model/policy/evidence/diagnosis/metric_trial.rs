@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::retry::{JUDGED_STEPS, TrialStep, has_fallen};
 use super::{Evidence, mean};
-use crate::model::cluster::{LoadSample, Member, Metric, Motive, Role, ScalingRecord};
+use crate::model::cluster::{LoadSample, Member, Metric, Role, ScalingReason, ScalingRecord};
 use crate::model::policy::rule::stepwise;
 
 /// The growth in requests at which a trial is inconclusive, so that another clone may be tried.
@@ -73,7 +73,9 @@ impl<'a> TriedClone<'a> {
         let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
         let clone = clones.max_by_key(|clone| (clone.droplet.created_at, clone.droplet.id))?;
         let record = clone.scaling_record(spec)?;
-        let Motive::Target { metric: recorded, value: value_before, .. } = record.motive() else {
+        let ScalingReason::Target { metric: recorded, value: value_before, .. } =
+            record.scaling_reason()
+        else {
             return None;
         };
 

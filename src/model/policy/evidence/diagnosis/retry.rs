@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Evidence;
-use crate::model::cluster::{DropletId, Motive, elapsed};
+use crate::model::cluster::{DropletId, ScalingReason, elapsed};
 use crate::model::policy::rule::stepwise::HELPED;
 
 pub const FIRST_WAIT: Duration = Duration::from_mins(15);
@@ -49,7 +49,7 @@ impl TrialStep {
     pub(super) fn next(trouble_since: Option<Timestamp>, evidence: Evidence<'_>) -> Self {
         let Evidence { observation, policy, past, .. } = evidence;
         let failures = past.records.iter().rev().filter(|record| {
-            record.motive() == Motive::DidNotHelp
+            record.scaling_reason() == ScalingReason::DidNotHelp
                 && record.at <= observation.at
                 && trouble_since.is_none_or(|since| record.at >= since)
         });

@@ -10,7 +10,8 @@ use super::steady::{STEADY_SAMPLES, Steady};
 use super::visitors::are_visitors_fine;
 use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
-    DropletId, Health, LoadSample, Member, Metric, Motive, Role, elapsed, last, median, quantile,
+    DropletId, Health, LoadSample, Member, Metric, Role, ScalingReason, elapsed, last, median,
+    quantile,
 };
 use crate::model::policy::evidence::levels::{
     CROWDED_SHARE, FULL_SHARE, NOTABLE_EXCESS_PERCENT, OVERLOADED_SHARE,
@@ -418,7 +419,7 @@ impl<'a> Comparison<'a> {
     fn had_extra_work(&self, member: &Member) -> bool {
         let Evidence { observation, policy, past, .. } = self.evidence;
         let was_relieved = past.records.iter().any(|record| {
-            record.motive() == Motive::Busiest
+            record.scaling_reason() == ScalingReason::Busiest
                 && elapsed(record.at, observation.at) <= policy.paced(RELIEF_MEMORY)
         });
 

@@ -6,7 +6,7 @@ use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::trial::is_trial;
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use super::{HOUR, MEMORY, Timeline, person};
-use crate::model::cluster::{Motive, ScalingRecord, elapsed, last};
+use crate::model::cluster::{ScalingReason, ScalingRecord, elapsed, last};
 use crate::model::policy::rule::target::round_up;
 
 /// As many requests succeed as with fewer droplets, and the rest still fails.
@@ -168,7 +168,7 @@ fn count_without_trials(
 ) -> Option<usize> {
     let evidence = timeline.evidence;
     let is_recent_trial = |it: &&ScalingRecord| {
-        let was_tried = is_trial(it) || it.motive() == Motive::TooManyRequests;
+        let was_tried = is_trial(it) || it.scaling_reason() == ScalingReason::TooManyRequests;
         was_tried
             && it.to > it.from
             && elapsed(it.at, evidence.observation.at) < evidence.policy.paced(HOUR)
@@ -183,7 +183,7 @@ fn count_without_trials(
 }
 
 pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
-    record.motive() == Motive::AdditionTakenBack
+    record.scaling_reason() == ScalingReason::AdditionTakenBack
 }
 
 /// Returns true if a trial of this trouble was taken back within the last hour. Its errors may have

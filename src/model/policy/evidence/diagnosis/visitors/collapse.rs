@@ -5,7 +5,7 @@ use super::step::{LEAST_LOAD, TrafficStep};
 use super::trial::is_trial;
 use super::trouble::{Trouble, is_removal_for_load};
 use super::{DAY, Evidence, HOUR, MEMORY, Timeline};
-use crate::model::cluster::{Motive, ScalingRecord, elapsed, last};
+use crate::model::cluster::{ScalingReason, ScalingRecord, elapsed, last};
 
 const HALF_HOUR_STEPS: usize = 15;
 
@@ -58,5 +58,6 @@ pub(super) fn earlier_start<'a>(
 }
 
 fn is_for_visitors(record: &ScalingRecord) -> bool {
-    record.to > record.from && (is_trial(record) || record.motive() == Motive::TooManyRequests)
+    record.to > record.from
+        && (is_trial(record) || record.scaling_reason() == ScalingReason::TooManyRequests)
 }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::step::TrafficStep;
 use super::trouble::Trouble;
 use super::{Evidence, Timeline};
-use crate::model::cluster::Motive;
+use crate::model::cluster::ScalingReason;
 
 /// The most errors that one droplet can explain, as a multiple of its share of the requests.
 const MOST_SHARES: f64 = 1.5;
@@ -16,7 +16,7 @@ pub(super) fn find_changes(evidence: Evidence<'_>) -> Vec<Timestamp> {
     let detaches = evidence.observation.detach_records(evidence.spec).into_iter();
     let mut changes: Vec<Timestamp> = detaches.map(|detach| detach.at).collect();
     for record in evidence.past.records {
-        if record.to < record.from && record.motive() == Motive::Manual {
+        if record.to < record.from && record.scaling_reason() == ScalingReason::Manual {
             changes.push(record.at);
         }
     }

@@ -10,7 +10,7 @@ use super::limit::{ADDING_SHARE, PLANNED_SHARE, WEEK, highest_rate, recent_rate}
 use super::step::{CLEARLY_MORE, TrafficStep};
 use super::trouble::Trouble;
 use super::{DAY, Evidence, MEMORY, Timeline};
-use crate::model::cluster::{LearnedLimit, Motive, elapsed, quantile};
+use crate::model::cluster::{LearnedLimit, ScalingReason, elapsed, quantile};
 use crate::model::policy::rule::target::round_up;
 
 /// A probe lets the load go to this multiple of the limit.
@@ -86,7 +86,8 @@ fn quiet_rate(timeline: &Timeline<'_>) -> Option<f64> {
 pub(super) fn has_removed_before(at: Timestamp, evidence: Evidence<'_>) -> bool {
     let Evidence { policy, past, .. } = evidence;
     past.records.iter().rfind(|record| record.at < at).is_some_and(|record| {
-        record.motive() == Motive::Probe && elapsed(record.at, at) < policy.paced(MEMORY)
+        record.scaling_reason() == ScalingReason::Probe
+            && elapsed(record.at, at) < policy.paced(MEMORY)
     })
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::step::{CLEARLY_MORE, TrafficStep, whole_droplets};
 use super::trouble::Trouble;
 use super::{Evidence, MEMORY, Timeline};
-use crate::model::cluster::{Motive, ScalingRecord, elapsed};
+use crate::model::cluster::{ScalingReason, ScalingRecord, elapsed};
 
 /// A sample that ends sooner after a removal can still show the errors of the removed droplet.
 const STEPS_TO_SHOW_REMOVAL: u32 = 2;
@@ -41,7 +41,7 @@ impl BeyondMaximum {
 fn may_cause_errors(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     // Errors that have outlasted such a removal have another cause.
     let was_tried = |record: &ScalingRecord| {
-        record.motive() == Motive::HarmfulDroplet && record.at >= trouble.started_at
+        record.scaling_reason() == ScalingReason::HarmfulDroplet && record.at >= trouble.started_at
     };
     if timeline.evidence.past.records.iter().any(was_tried) {
         return false;
@@ -72,7 +72,8 @@ fn may_cause_errors(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
 /// the droplet, because an unrelated outage may have got it removed.
 fn remaining_wait(timeline: &Timeline<'_>) -> Option<Duration> {
     let Evidence { observation, policy, past, .. } = timeline.evidence;
-    let removal = past.records.last().filter(|it| it.motive() == Motive::HarmfulDroplet)?;
+    let removal =
+        past.records.last().filter(|it| it.scaling_reason() == ScalingReason::HarmfulDroplet)?;
     let newest = timeline.newest()?;
 
     let is_removal_shown =

@@ -6,7 +6,7 @@ use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ};
 use super::trouble::{Trouble, TroubleSign};
 use super::{HOUR, Timeline};
-use crate::model::cluster::{Member, Metric, Motive, ScalingRecord, elapsed};
+use crate::model::cluster::{Member, Metric, ScalingReason, ScalingRecord, elapsed};
 use crate::model::policy::rule::target::round_up;
 
 /// How many bad samples a trial waits for. Most stalls end sooner by themselves.
@@ -132,8 +132,9 @@ fn has_lasted(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) 
 
 pub(super) fn is_trial(record: &ScalingRecord) -> bool {
     matches!(
-        record.motive(),
-        Motive::TrialForVisitors | Motive::Target { metric: Metric::ResponseTime, .. }
+        record.scaling_reason(),
+        ScalingReason::TrialForVisitors
+            | ScalingReason::Target { metric: Metric::ResponseTime, .. }
     )
 }
 

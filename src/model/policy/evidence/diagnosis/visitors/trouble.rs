@@ -7,7 +7,7 @@ use super::burst::Bursts;
 use super::step::{MAX_GOOD_ERROR_SHARE, TrafficStep, telling_p95_ms, whole_droplets};
 use super::{Evidence, MEMORY, RESPONSE_STEPS, collapse, person, probe};
 use crate::model::cluster::{
-    FEW_ERRORS, Metric, Motive, Responses, ScalingRecord, elapsed, last, quantile,
+    FEW_ERRORS, Metric, Responses, ScalingReason, ScalingRecord, elapsed, last, quantile,
 };
 
 /// Trouble that returns after at most this many good steps is the same trouble.
@@ -361,8 +361,11 @@ fn find_removal(steps: &[TrafficStep], evidence: Evidence<'_>) -> Option<Removal
 
 pub(super) fn is_removal_for_load(record: &ScalingRecord) -> bool {
     let is_for_load = matches!(
-        record.motive(),
-        Motive::Target { .. } | Motive::Threshold { .. } | Motive::Forecast | Motive::Probe
+        record.scaling_reason(),
+        ScalingReason::Target { .. }
+            | ScalingReason::Threshold { .. }
+            | ScalingReason::Forecast
+            | ScalingReason::Probe
     );
     record.to < record.from && is_for_load
 }

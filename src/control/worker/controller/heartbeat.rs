@@ -7,7 +7,9 @@ use super::upkeep;
 use crate::control::observe::UnwrittenTags;
 use crate::control::scaling::delete_each_tag;
 use crate::io::cloud::{Cloud, CloudError};
-use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Observation, Problem, ScalerHeartbeat, SingleRun, elapsed,
+};
 use crate::model::policy::Policy;
 
 /// A single run of `auto` writes no new tag if the last run was this recent, because times are only
@@ -66,9 +68,12 @@ async fn write(
     let Some(base) = observation.base else { return Ok(false) };
 
     let is_on = autoscaling != Autoscaling::Off;
-    let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), host);
-    let earlier: Vec<&Presence> =
-        observation.presences.iter().filter(|presence| presence.host == current.host).collect();
+    let current = ScalerHeartbeat::new(cloud.clock().now(), is_on, (policy.min, policy.max), host);
+    let earlier: Vec<&ScalerHeartbeat> = observation
+        .scaler_heartbeats
+        .iter()
+        .filter(|heartbeat| heartbeat.host == current.host)
+        .collect();
     let prefix = &spec.clone_prefix;
 
     let mut outdated_runs: Vec<SingleRun> =
@@ -89,11 +94,11 @@ async fn write(
     let is_announced = earlier.last().is_some_and(|latest| current.is_covered_by(latest));
     if !is_announced {
         cloud.add_tag(&current.tag(prefix), base).await?;
-        let replaced = earlier.into_iter().filter(|presence| **presence != current);
-        outdated_tags.extend(replaced.map(|presence| presence.tag(prefix)));
+        let replaced = earlier.into_iter().filter(|heartbeat| **heartbeat != current);
+        outdated_tags.extend(replaced.map(|heartbeat| heartbeat.tag(prefix)));
     } else if upkeep::has_failed(observation, spec) {
         // The last attempt may have written its tag, and failed to delete the earlier ones.
-        outdated_tags.extend(earlier.iter().rev().skip(1).map(|presence| presence.tag(prefix)));
+        outdated_tags.extend(earlier.iter().rev().skip(1).map(|heartbeat| heartbeat.tag(prefix)));
     }
     delete_each_tag(cloud, &outdated_tags).await?;
     Ok(!is_announced || !outdated_tags.is_empty())

@@ -1,49 +1,57 @@
-//! Chooses the [`Motive`] of a decision. A tag stores it and later decisions read it back, so it must not
-//! depend on any wording.
+//! Chooses the [`ScalingReason`] of a decision. A tag stores it and later decisions read it back,
+//! so it must not depend on any wording.
 
 use super::target::round_up;
-use crate::model::cluster::{Absence, Health, Loss, Member, Motive, Observation, Role, Stage};
+use crate::model::cluster::{
+    Absence, Health, Loss, Member, Observation, Role, ScalingReason, Stage,
+};
 use crate::model::policy::evidence::diagnosis::{Basis, Limit, LoadDiagnosis, TrialStep};
 use crate::model::policy::{Decision, Need, Reason, Rule, ScalingAction};
 
 impl LoadDiagnosis {
-    /// Returns the motive of a decision that this diagnosis may have corrected.
-    pub(crate) fn motive(&self, decision: &Decision, observation: Option<&Observation>) -> Motive {
+    /// Returns the scaling reason of a decision that this diagnosis may have corrected.
+    pub(crate) fn scaling_reason(
+        &self,
+        decision: &Decision,
+        observation: Option<&Observation>,
+    ) -> ScalingReason {
         match (self.deciding(decision), decision.wanted) {
             (Some(adjustment), ScalingAction::Up) => {
-                return self.motive_of_addition(adjustment.basis);
+                return self.reason_of_addition(adjustment.basis);
             }
             (Some(adjustment), ScalingAction::Down) if adjustment.basis == Basis::Bottleneck => {
-                return Motive::AdditionTakenBack;
+                return ScalingReason::AdditionTakenBack;
             }
-            (Some(_), ScalingAction::Down) => return Motive::DidNotHelp,
-            (None, _) if self.probed_limit(decision).is_some() => return Motive::Probe,
+            (Some(_), ScalingAction::Down) => return ScalingReason::DidNotHelp,
+            (None, _) if self.probed_limit(decision).is_some() => return ScalingReason::Probe,
             _ => {}
         }
-        self.motive_of_health_trial(decision).unwrap_or_else(|| decision.motive(observation))
+        self.reason_of_health_trial(decision)
+            .unwrap_or_else(|| decision.scaling_reason(observation))
     }
 
-    fn motive_of_addition(&self, basis: Basis) -> Motive {
+    fn reason_of_addition(&self, basis: Basis) -> ScalingReason {
         let is_taken_back = self.visitors.overload.is_some_and(|it| it.is_taken_back);
         match basis {
-            Basis::Overload if is_taken_back => Motive::RemovalTakenBack,
-            Basis::Overload => Motive::TooManyRequests,
-            Basis::VisitorTrial => Motive::TrialForVisitors,
-            Basis::Limit => Motive::LearnedLimit,
-            _ => Motive::Busiest,
+            Basis::Overload if is_taken_back => ScalingReason::RemovalTakenBack,
+            Basis::Overload => ScalingReason::TooManyRequests,
+            Basis::VisitorTrial => ScalingReason::TrialForVisitors,
+            Basis::Limit => ScalingReason::LearnedLimit,
+            _ => ScalingReason::Busiest,
         }
     }
 
-    /// Returns a motive if the decision adds or removes the clone that tries a failing health check.
-    pub(crate) fn motive_of_health_trial(&self, decision: &Decision) -> Option<Motive> {
+    /// Returns a scaling reason if the decision adds or removes the clone that tries a failing
+    /// health check.
+    pub(crate) fn reason_of_health_trial(&self, decision: &Decision) -> Option<ScalingReason> {
         let trial = self.health_trial.as_ref()?;
         let is_addition = decision.wanted == ScalingAction::Up;
         match trial.step {
             TrialStep::Due if is_addition && trial.limits(&decision.reason, &decision.rules) => {
-                Some(Motive::HealthTrial)
+                Some(ScalingReason::HealthTrial)
             }
             TrialStep::Failed { id, .. } if decision.target() == Some(id) => {
-                Some(Motive::DidNotHelp)
+                Some(ScalingReason::DidNotHelp)
             }
             _ => None,
         }
@@ -59,31 +67,31 @@ impl LoadDiagnosis {
 }
 
 impl Decision {
-    /// Returns the motive as far as the metrics and limits tell. With the observation, it can be a
-    /// droplet that has stopped serving.
-    pub(crate) fn motive(&self, observation: Option<&Observation>) -> Motive {
+    /// Returns the scaling reason as far as the metrics and limits tell. With the observation, it
+    /// can be a droplet that has stopped serving.
+    pub(crate) fn scaling_reason(&self, observation: Option<&Observation>) -> ScalingReason {
         if let Some(loss) = observation.and_then(|it| self.loss_to_make_up_for(it)) {
             return loss;
         }
         match &self.reason {
-            Reason::Target { need } => self.motive_of_need(&self.deciding_need(need)),
+            Reason::Target { need } => self.reason_of_need(&self.deciding_need(need)),
             Reason::Busy { metrics } => {
                 match self.rules.iter().find(|rule| metrics.contains(&rule.metric)) {
                     Some(&Rule { metric, value: Some(value), up: Some(limit), .. }) => {
-                        Motive::Threshold { metric, value, limit }
+                        ScalingReason::Threshold { metric, value, limit }
                     }
-                    _ => Motive::Other,
+                    _ => ScalingReason::Other,
                 }
             }
-            Reason::Calm => Motive::Calm,
-            Reason::Surge { .. } => Motive::Surge,
-            Reason::Forecast { .. } => Motive::Forecast,
-            Reason::BelowMinimum { .. } => Motive::Minimum,
-            Reason::AboveMaximum { .. } => Motive::Maximum,
-            Reason::FailsHook { .. } => Motive::FailedHook,
-            Reason::HarmfulDroplet { .. } => Motive::HarmfulDroplet,
-            Reason::Unhealthy { name, .. } => Motive::loss(&[name], Loss::Unhealthy),
-            _ => Motive::Other,
+            Reason::Calm => ScalingReason::Calm,
+            Reason::Surge { .. } => ScalingReason::Surge,
+            Reason::Forecast { .. } => ScalingReason::Forecast,
+            Reason::BelowMinimum { .. } => ScalingReason::Minimum,
+            Reason::AboveMaximum { .. } => ScalingReason::Maximum,
+            Reason::FailsHook { .. } => ScalingReason::FailedHook,
+            Reason::HarmfulDroplet { .. } => ScalingReason::HarmfulDroplet,
+            Reason::Unhealthy { name, .. } => ScalingReason::loss(&[name], Loss::Unhealthy),
+            _ => ScalingReason::Other,
         }
     }
 
@@ -96,17 +104,21 @@ impl Decision {
         shared.max_by_key(|need| need.recent).unwrap_or(*most_demanding)
     }
 
-    fn motive_of_need(&self, need: &Need) -> Motive {
+    fn reason_of_need(&self, need: &Need) -> ScalingReason {
         // A value below its target would read like a reason against adding droplets.
         if self.wanted == ScalingAction::Up && need.looks_low(self) {
-            return if need.forecast.is_some() { Motive::Forecast } else { Motive::MoreReserve };
+            return if need.forecast.is_some() {
+                ScalingReason::Forecast
+            } else {
+                ScalingReason::MoreReserve
+            };
         }
         let value = need.expected(self).unwrap_or(need.value);
-        Motive::Target { metric: need.metric, value, target: need.target }
+        ScalingReason::Target { metric: need.metric, value, target: need.target }
     }
 
     /// Names the droplets that an addition makes up for, if the load would not need it otherwise.
-    pub(crate) fn loss_to_make_up_for(&self, observation: &Observation) -> Option<Motive> {
+    pub(crate) fn loss_to_make_up_for(&self, observation: &Observation) -> Option<ScalingReason> {
         if self.wanted != ScalingAction::Up {
             return None;
         }
@@ -127,7 +139,7 @@ impl Decision {
     }
 
     /// Names the lost droplets as the reason, if the cluster would be large enough with them.
-    fn blame(&self, lost: &[LostDroplet<'_>], needed: usize) -> Option<Motive> {
+    fn blame(&self, lost: &[LostDroplet<'_>], needed: usize) -> Option<ScalingReason> {
         let first = lost.first()?;
         if needed > self.current + lost.len() {
             return None;
@@ -136,7 +148,7 @@ impl Decision {
         let is_same_loss = lost.iter().all(|droplet| droplet.loss == first.loss);
         let kind = if is_same_loss { first.loss } else { Loss::Various };
         let names: Vec<&str> = lost.iter().map(|droplet| droplet.name).collect();
-        Some(Motive::loss(&names, kind))
+        Some(ScalingReason::loss(&names, kind))
     }
 }
 

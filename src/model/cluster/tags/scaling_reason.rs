@@ -1,17 +1,18 @@
-//! Why the cluster was scaled. The rule chooses a [`Motive`], a scaling record stores it as a
-//! [`RecordedReason`], and later decisions read it back.
+//! Why the cluster was scaled. The rule chooses a [`ScalingReason`], a scaling record stores it as
+//! a [`RecordedReason`], and later decisions read it back.
 
 use strum::VariantArray;
 
 use super::scalings::RecordedReason;
 use crate::model::cluster::Metric;
 
-/// The longest droplet name in a motive. A longer one would not fit in the tag or on its line.
+/// The longest droplet name in a scaling reason. A longer one would not fit in the tag or on its
+/// line.
 const MAX_NAME_LENGTH: usize = 40;
 
 /// The reason for a scaling. `WORDS` says what each variant without fields means.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Motive {
+pub(crate) enum ScalingReason {
     Target {
         metric: Metric,
         value: f64,
@@ -47,41 +48,54 @@ pub(crate) enum Motive {
     Word(String),
 }
 
-/// The word that a tag stores for each motive, and what it means. Released versions read these words.
-static WORDS: [(Motive, &str, &str); 21] = [
-    (Motive::Manual, "manual", "requested by hand"),
-    (Motive::Release, "release", "a new version was released"),
-    (Motive::Calm, "calm", "all metrics are beyond their scale-down thresholds"),
-    (Motive::Forecast, "forecast", "usually needed at this time"),
-    (Motive::MoreReserve, "more-reserve", "the load needs more reserve"),
-    (Motive::Surge, "surge", "a sudden rise of the CPU usage"),
-    (Motive::Minimum, "minimum", "below the minimum"),
-    (Motive::Maximum, "maximum", "above the maximum"),
-    (Motive::Unhealthy, "unhealthy", "a clone failed its health check"),
-    (Motive::Busiest, "busiest", "one droplet was overloaded"),
-    (Motive::HealthTrial, "trial", "most droplets failed the health check, so one clone was tried"),
+/// The word that a tag stores for each scaling reason, and what it means. Released versions read
+/// these words.
+static WORDS: [(ScalingReason, &str, &str); 21] = [
+    (ScalingReason::Manual, "manual", "requested by hand"),
+    (ScalingReason::Release, "release", "a new version was released"),
+    (ScalingReason::Calm, "calm", "all metrics are beyond their scale-down thresholds"),
+    (ScalingReason::Forecast, "forecast", "usually needed at this time"),
+    (ScalingReason::MoreReserve, "more-reserve", "the load needs more reserve"),
+    (ScalingReason::Surge, "surge", "a sudden rise of the CPU usage"),
+    (ScalingReason::Minimum, "minimum", "below the minimum"),
+    (ScalingReason::Maximum, "maximum", "above the maximum"),
+    (ScalingReason::Unhealthy, "unhealthy", "a clone failed its health check"),
+    (ScalingReason::Busiest, "busiest", "one droplet was overloaded"),
     (
-        Motive::TooManyRequests,
+        ScalingReason::HealthTrial,
+        "trial",
+        "most droplets failed the health check, so one clone was tried",
+    ),
+    (
+        ScalingReason::TooManyRequests,
         "too-many-requests",
         "visitors suffered at more requests than were known to be fine",
     ),
-    (Motive::RemovalTakenBack, "removal-taken-back", "visitors suffered after the last removal"),
-    (Motive::AdditionTakenBack, "addition-taken-back", "errors rose when the last droplets joined"),
-    (Motive::FailedHook, "failed-the-hook", "an unchecked clone kept failing `clone.check`"),
     (
-        Motive::HarmfulDroplet,
+        ScalingReason::RemovalTakenBack,
+        "removal-taken-back",
+        "visitors suffered after the last removal",
+    ),
+    (
+        ScalingReason::AdditionTakenBack,
+        "addition-taken-back",
+        "errors rose when the last droplets joined",
+    ),
+    (ScalingReason::FailedHook, "failed-the-hook", "an unchecked clone kept failing `clone.check`"),
+    (
+        ScalingReason::HarmfulDroplet,
         "errors-beyond-the-maximum",
         "requests failed with a droplet beyond the maximum",
     ),
     (
-        Motive::TrialForVisitors,
+        ScalingReason::TrialForVisitors,
         "trial-for-visitors",
         "visitors suffered, so more droplets were tried",
     ),
-    (Motive::LearnedLimit, "learned-limit", "the requests came close to the learned limit"),
-    (Motive::Probe, "test-of-the-limit", "a test of whether the learned limit still holds"),
-    (Motive::DidNotHelp, "did-not-help", "the last clone did not help"),
-    (Motive::Other, "other", "unknown reason"),
+    (ScalingReason::LearnedLimit, "learned-limit", "the requests came close to the learned limit"),
+    (ScalingReason::Probe, "test-of-the-limit", "a test of whether the learned limit still holds"),
+    (ScalingReason::DidNotHelp, "did-not-help", "the last clone did not help"),
+    (ScalingReason::Other, "other", "unknown reason"),
 ];
 
 /// Why droplets have stopped serving.
@@ -108,13 +122,13 @@ impl Loss {
     }
 }
 
-impl Motive {
+impl ScalingReason {
     pub fn describe(self) -> String {
         RecordedReason::from(self).to_string()
     }
 
-    /// Returns a motive such as `web002-is-off`. Earlier versions show a word that they don't know with
-    /// spaces, so they get it right, too.
+    /// Returns a scaling reason such as `web002-is-off`. Earlier versions show a word that they
+    /// don't know with spaces, so they get it right, too.
     pub(crate) fn loss(names: &[&str], loss: Loss) -> Self {
         let [one, several] = loss.endings();
         let [name] = names else { return Self::Word(format!("{}-droplets{several}", names.len())) };
@@ -131,7 +145,7 @@ impl Motive {
     }
 }
 
-impl From<&RecordedReason> for Motive {
+impl From<&RecordedReason> for ScalingReason {
     fn from(reason: &RecordedReason) -> Self {
         match *reason {
             RecordedReason::Target(metric, value, target) => Self::Target { metric, value, target },
@@ -140,7 +154,7 @@ impl From<&RecordedReason> for Motive {
             }
             RecordedReason::Word(ref word) => {
                 match WORDS.iter().find(|(_, known, _)| known == word) {
-                    Some((motive, ..)) => motive.clone(),
+                    Some((scaling_reason, ..)) => scaling_reason.clone(),
                     None => Self::Word(word.clone()),
                 }
             }
@@ -148,14 +162,16 @@ impl From<&RecordedReason> for Motive {
     }
 }
 
-impl From<Motive> for RecordedReason {
-    fn from(motive: Motive) -> Self {
-        match motive {
-            Motive::Target { metric, value, target } => Self::Target(metric, value, target),
-            Motive::Threshold { metric, value, limit } => Self::Threshold(metric, value, limit),
-            Motive::Word(word) => Self::Word(word),
+impl From<ScalingReason> for RecordedReason {
+    fn from(scaling_reason: ScalingReason) -> Self {
+        match scaling_reason {
+            ScalingReason::Target { metric, value, target } => Self::Target(metric, value, target),
+            ScalingReason::Threshold { metric, value, limit } => {
+                Self::Threshold(metric, value, limit)
+            }
+            ScalingReason::Word(word) => Self::Word(word),
             fixed => {
-                let entry = WORDS.iter().find(|(motive, ..)| *motive == fixed);
+                let entry = WORDS.iter().find(|(scaling_reason, ..)| *scaling_reason == fixed);
                 Self::word(entry.map_or("other", |(_, word, _)| word))
             }
         }
@@ -194,7 +210,7 @@ mod tests {
     fn every_word_is_read_and_written_unchanged() {
         for word in WORDS.iter().map(|(_, word, _)| *word).chain(["full-moon", "web001-is-off"]) {
             let stored = RecordedReason::word(word);
-            assert_eq!(RecordedReason::from(Motive::from(&stored)), stored);
+            assert_eq!(RecordedReason::from(ScalingReason::from(&stored)), stored);
         }
     }
 }

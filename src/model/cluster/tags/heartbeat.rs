@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{Tag, TagValue, elapsed};
 
-/// A machine that scales a cluster, or did.
+/// The tag by which a machine shows that it scales a cluster, or has stopped.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Presence {
+pub struct ScalerHeartbeat {
     /// When it was last seen, by the server's clock.
     pub at: Timestamp,
     /// False if it has stopped.
@@ -24,13 +24,13 @@ pub struct Presence {
     pub host: String,
 }
 
-impl Presence {
+impl ScalerHeartbeat {
     /// How often a machine renews its tag.
     pub(crate) const INTERVAL: Duration = Duration::from_mins(20);
     /// A machine that has not renewed its tag for this long has died.
     pub(crate) const EXPIRY: Duration = Duration::from_mins(45);
 
-    /// The presence of the machine with this name.
+    /// The heartbeat of the machine with this name.
     pub fn new(at: Timestamp, is_on: bool, (min, max): (usize, usize), host: &str) -> Self {
         let at = Timestamp::from_second(at.as_second()).unwrap_or(at);
         Self { at, is_on, min, max, host: host_label(host) }
@@ -38,8 +38,8 @@ impl Presence {
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value {
-            Some(presence)
+        if let TagValue::ScalerHeartbeat(heartbeat) = Tag::of(prefix, tag)?.value {
+            Some(heartbeat)
         } else {
             None
         }
@@ -83,16 +83,17 @@ impl Presence {
         // Only a machine's newest tag counts, because it can stop without deleting the previous
         // one.
         let mut hosts = BTreeSet::new();
-        for presence in oldest_first.rev() {
-            let is_newest_of_host = hosts.insert(&presence.host);
-            if is_newest_of_host && presence.is_alive(now) {
-                return Some(presence);
+        for heartbeat in oldest_first.rev() {
+            let is_newest_of_host = hosts.insert(&heartbeat.host);
+            if is_newest_of_host && heartbeat.is_alive(now) {
+                return Some(heartbeat);
             }
         }
         None
     }
 
-    /// Returns true if no new tag is needed, because the other presence is equal and recent enough.
+    /// Returns true if no new tag is needed, because the other heartbeat is equal and recent
+    /// enough.
     pub(crate) fn is_covered_by(&self, other: &Self) -> bool {
         let is_recent = elapsed(other.at, self.at) < Self::INTERVAL;
         (is_recent || !self.is_on) && Self { at: other.at, ..self.clone() } == *other
@@ -106,19 +107,22 @@ mod tests {
     #[test]
     fn a_machine_is_known_by_its_tag() {
         let at = |second: i64| Timestamp::from_second(1_763_935_200 + second).unwrap();
-        let presence = Presence::new(at(0), true, (2, 12), "Bastion_2.example.com");
-        let tag = presence.tag("web");
+        let heartbeat = ScalerHeartbeat::new(at(0), true, (2, 12), "Bastion_2.example.com");
+        let tag = heartbeat.tag("web");
         assert_eq!(tag, "dropscale-seen:web:1763935200:on:2:12:bastion2");
-        assert_eq!(Presence::parse("web", &tag), Some(presence.clone()));
+        assert_eq!(ScalerHeartbeat::parse("web", &tag), Some(heartbeat.clone()));
         assert_eq!(
-            (Presence::parse("we", &tag), Presence::parse("web", &format!("{tag}:x"))),
+            (
+                ScalerHeartbeat::parse("we", &tag),
+                ScalerHeartbeat::parse("web", &format!("{tag}:x"))
+            ),
             (None, None)
         );
-        assert!(presence.is_alive(at(2_000)) && !presence.is_alive(at(2_700)));
-        let later = |second, is_on| Presence { at: at(second), is_on, ..presence.clone() };
-        assert!(later(1_000, true).is_covered_by(&presence));
-        assert!(!later(1_200, true).is_covered_by(&presence), "it is renewed");
-        assert!(!later(1, false).is_covered_by(&presence), "it has stopped");
+        assert!(heartbeat.is_alive(at(2_000)) && !heartbeat.is_alive(at(2_700)));
+        let later = |second, is_on| ScalerHeartbeat { at: at(second), is_on, ..heartbeat.clone() };
+        assert!(later(1_000, true).is_covered_by(&heartbeat));
+        assert!(!later(1_200, true).is_covered_by(&heartbeat), "it is renewed");
+        assert!(!later(1, false).is_covered_by(&heartbeat), "it has stopped");
         assert!(
             later(90_000, false).is_covered_by(&later(1, false)),
             "what has stopped is not renewed"
