@@ -11,8 +11,8 @@ use dropscale::model::release::Deployment;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::Policy;
 use dropscale::scaling::{
-    Change, ConfirmedRelease, Nonces, Operation, OperationState, Origin, Reporter, RollingTask,
-    Scaler, Steering,
+    Change, ConfirmedRelease, Nonces, Operation, OperationHandle, OperationState, Origin, Reporter,
+    RollingTask, Scaler,
 };
 use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::series::{RollingSeries, RollingWork, SeriesDroplet};
@@ -148,7 +148,7 @@ impl Drive for Controller {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> OperationState {
-        let run = |stop| self.runner().run(operation, Steering::default(), report, stop);
+        let run = |stop| self.runner().run(operation, OperationHandle::default(), report, stop);
         cancelled_by(stop, run).await.state
     }
 

@@ -118,7 +118,7 @@ pub(super) fn commit_to(
 
     let Origin::Resize(resize) = &run.operation.origin else { return Ok(plan) };
     let plan = plan_resize(run, resize, observation)?;
-    if !run.steering.resize.take(resize) {
+    if !run.handle.resize.take(resize) {
         return Err(OperationError::Outdated(Outdated::Withdrawn));
     }
     Ok(plan)

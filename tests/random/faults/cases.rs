@@ -6,7 +6,7 @@ use dropscale::simulator::RequestKind;
 use super::checker::report;
 use super::fault::{Fault, HEALTH, REQUESTS};
 use super::outcome::Outcome;
-use super::plan::{Driver, Form, MINUTE_S, Plan, Rule, Shift};
+use super::plan::{ClusterKind, Driver, MINUTE_S, Plan, Rule, Shift};
 use super::run::run;
 use crate::sample::sample;
 
@@ -38,7 +38,8 @@ fn assert_sends(outcome: &Outcome, event: &str) {
 #[ignore = "slow: .ci/run runs it"]
 fn without_a_fault_the_cluster_follows_its_traffic_and_reports_no_problem() {
     let plan = Plan::new(3, Fault::None).falling_and_rising();
-    let workers = Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan.clone() };
+    let workers =
+        Plan { cluster_kind: ClusterKind::QueueWorkers, rule: Rule::Backlog, ..plan.clone() };
     let timer = Plan { driver: TIMER, ..plan.clone() };
     let release = Plan { release_at_s: Some(MINUTE_S), ..plan.clone() };
     for plan in sample(4, [plan, workers, timer, release]) {
@@ -97,7 +98,7 @@ fn a_timer_scales_up_beside_a_clone_whose_deletion_is_refused() {
 #[ignore = "slow: .ci/run runs it"]
 fn queue_workers_are_added_beside_one_whose_deletion_is_refused() {
     let plan = Plan::new(3, Fault::DeletionRefused).falling_and_rising();
-    let plan = Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan };
+    let plan = Plan { cluster_kind: ClusterKind::QueueWorkers, rule: Rule::Backlog, ..plan };
     assert_sends(&assert_grows(&plan), "recovered");
 }
 
@@ -106,7 +107,11 @@ fn queue_workers_are_added_beside_one_whose_deletion_is_refused() {
 #[ignore = "slow: .ci/run runs it"]
 fn queue_workers_need_no_scope_for_the_metrics_that_they_do_not_scale_by() {
     let plan = Plan::new(3, Fault::MissingScope("monitoring:read")).rising_twice();
-    let outcome = assert_grows(&Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan });
+    let outcome = assert_grows(&Plan {
+        cluster_kind: ClusterKind::QueueWorkers,
+        rule: Rule::Backlog,
+        ..plan
+    });
     assert!(!outcome.encounters.is_empty(), "{outcome}");
 }
 
@@ -184,7 +189,8 @@ fn failed_scale_downs_do_not_delay_a_scale_up() {
     let plan = Plan::new(3, Fault::Refused(RequestKind::Detach)).falling_and_rising();
     // The fifth attempt has just failed, and the backoff has reached its maximum.
     let rise = Some(Shift { at_s: 35 * MINUTE_S, factor: 1.6 });
-    let outcome = assert_grows(&Plan { form: Form::BalancerById, max: 10, rise, ..plan });
+    let outcome =
+        assert_grows(&Plan { cluster_kind: ClusterKind::BalancerById, max: 10, rise, ..plan });
     assert!(!outcome.encounters.is_empty(), "{outcome}");
 }
 

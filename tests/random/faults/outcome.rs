@@ -4,7 +4,7 @@ use std::fmt;
 
 use dropscale::simulator::World;
 
-use super::plan::Form;
+use super::plan::ClusterKind;
 use crate::random::monitor::{has_operation, has_tag, serves};
 use crate::random::promises::{self, RemainingDroplet};
 
@@ -27,11 +27,11 @@ pub struct Tick {
 }
 
 impl Tick {
-    pub fn of(world: &World, form: Form) -> Self {
+    pub fn of(world: &World, cluster_kind: ClusterKind) -> Self {
         let mut tick = Self {
             second: second_of(world),
             droplets: world.droplets().count(),
-            serving: count_serving(world, form),
+            serving: count_serving(world, cluster_kind),
             unfinished: Vec::new(),
             hanging: Vec::new(),
             hanging_successors: 0,
@@ -40,7 +40,7 @@ impl Tick {
         for droplet in world.droplets() {
             let remaining = RemainingDroplet {
                 has_operation: has_operation(droplet),
-                is_accounted_for: serves(droplet, world, form == Form::QueueWorkers),
+                is_accounted_for: serves(droplet, world, cluster_kind == ClusterKind::QueueWorkers),
             };
             if promises::check_remaining_droplet(&remaining).is_err() {
                 tick.unfinished.push(droplet.name.clone());
@@ -59,8 +59,11 @@ pub fn second_of(world: &World) -> u64 {
     u64::try_from(world.now_ms() / 1000 - EPOCH_S).unwrap()
 }
 
-pub fn count_serving(world: &World, form: Form) -> usize {
-    world.droplets().filter(|droplet| serves(droplet, world, form == Form::QueueWorkers)).count()
+pub fn count_serving(world: &World, cluster_kind: ClusterKind) -> usize {
+    world
+        .droplets()
+        .filter(|droplet| serves(droplet, world, cluster_kind == ClusterKind::QueueWorkers))
+        .count()
 }
 
 #[derive(Debug, Clone)]

@@ -28,7 +28,7 @@ pub enum Driver {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum ClusterKind {
     BalancerById,
     BalancerByTag,
     QueueWorkers,
@@ -55,7 +55,7 @@ pub struct Shift {
 pub struct Plan {
     pub seed: u64,
     pub driver: Driver,
-    pub form: Form,
+    pub cluster_kind: ClusterKind,
     pub rule: Rule,
     pub droplets: usize,
     pub min: usize,
@@ -86,7 +86,7 @@ impl Plan {
         Self {
             seed: 1,
             driver: Driver::Service,
-            form: Form::BalancerByTag,
+            cluster_kind: ClusterKind::BalancerByTag,
             rule: Rule::Cpu,
             droplets,
             min: 1,
@@ -179,7 +179,8 @@ impl Plan {
 
     pub fn scenario(&self) -> Scenario {
         // Queue workers do not know the load balancer, which only gives them their work.
-        let selection = if self.form == Form::BalancerById { "" } else { ", tag = 'web'" };
+        let selection =
+            if self.cluster_kind == ClusterKind::BalancerById { "" } else { ", tag = 'web'" };
         // The real client keeps to the limit of a minute by waiting. The one in memory would fail.
         let text = format!(
             "description = 'a lasting fault'\n\
@@ -202,7 +203,7 @@ impl Plan {
     }
 
     pub fn setup(&self) -> ClusterSetup {
-        let has_workers = self.form == Form::QueueWorkers;
+        let has_workers = self.cluster_kind == ClusterKind::QueueWorkers;
         let balancer = if has_workers { "false" } else { "'web-lb'" };
         let rule = match self.rule {
             Rule::Cpu => "target.cpu = 60",

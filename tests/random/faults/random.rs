@@ -5,7 +5,7 @@ use fastrand::Rng;
 
 use super::checker::report;
 use super::fault::{CPU, Fault, HEALTH, REQUESTS, RESPONSE_TIME, RESPONSES};
-use super::plan::{Driver, Form, MINUTE_S, Plan, Rule};
+use super::plan::{ClusterKind, Driver, MINUTE_S, Plan, Rule};
 use super::run::{TICK_S, run};
 use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::sample::sample;
@@ -67,7 +67,7 @@ fn draw_cluster(rng: &mut Rng) -> Plan {
     }
 
     if rng.u8(0..5) == 0 {
-        plan.form = Form::QueueWorkers;
+        plan.cluster_kind = ClusterKind::QueueWorkers;
         plan.rule = rng.choice([Rule::Cpu, Rule::Backlog]).unwrap();
         return plan;
     }
@@ -76,7 +76,7 @@ fn draw_cluster(rng: &mut Rng) -> Plan {
     plan.rule = rng.choice(rules).unwrap();
     // A load balancer takes at most ten droplets by their IDs.
     if plan.max <= 10 && rng.u8(0..3) > 0 {
-        plan.form = Form::BalancerById;
+        plan.cluster_kind = ClusterKind::BalancerById;
     }
     plan
 }
@@ -99,8 +99,8 @@ fn draw_source_fault(rng: &mut Rng, plan: &Plan) -> Fault {
     }
 
     let target = *rng.choice(plan.targets()).unwrap();
-    let source = match plan.form {
-        Form::QueueWorkers => target,
+    let source = match plan.cluster_kind {
+        ClusterKind::QueueWorkers => target,
         _ => rng.choice([target, CPU, HEALTH, HEALTH, REQUESTS, RESPONSES, RESPONSE_TIME]).unwrap(),
     };
     if rng.bool() { Fault::Fails(source) } else { Fault::Empty(source) }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::fault::{Fault, newest};
 use super::guard::{AUTOSCALING, Guard, PERSON};
 use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
-use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
+use super::plan::{ClusterKind, Driver, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
 use crate::driving;
 use crate::driving::Drive;
 use crate::random::actors::run::queue_workers::{Queue, Workers};
@@ -60,9 +60,9 @@ pub fn run(plan: &Plan) -> Outcome {
 
 /// The simulator also gives work to queue workers that take no more jobs. Returns how much more
 /// work it needs, so that the others get all of the real work.
-fn loaded_per_serving(world: &World, form: Form) -> f64 {
-    let loaded = count_serving(world, Form::BalancerByTag);
-    let serving = count_serving(world, form);
+fn loaded_per_serving(world: &World, cluster_kind: ClusterKind) -> f64 {
+    let loaded = count_serving(world, ClusterKind::BalancerByTag);
+    let serving = count_serving(world, cluster_kind);
     if serving == 0 { 1.0 } else { loaded as f64 / serving as f64 }
 }
 
@@ -85,7 +85,7 @@ impl<'a> Stage<'a> {
     }
 
     fn watch_requests(&self) {
-        let has_workers = self.plan.form == Form::QueueWorkers;
+        let has_workers = self.plan.cluster_kind == ClusterKind::QueueWorkers;
         let queue = Arc::clone(&self.workers.queue);
         let before = Arc::clone(&self.guard);
         let after = Arc::clone(&self.guard);
@@ -156,7 +156,7 @@ impl<'a> Stage<'a> {
                 self.guard().outcome.encounters.push(self.second());
             }
 
-            let tick = self.world.with(|world| Tick::of(world, self.plan.form));
+            let tick = self.world.with(|world| Tick::of(world, self.plan.cluster_kind));
             self.guard().outcome.ticks.push(tick);
             sleep(Duration::from_secs(TICK_S)).await;
         }
@@ -165,7 +165,7 @@ impl<'a> Stage<'a> {
     fn set_traffic(&self) {
         let factor = self.plan.factor_at(self.second());
         self.world.with(|world| {
-            world.set_load_factor(factor * loaded_per_serving(world, self.plan.form));
+            world.set_load_factor(factor * loaded_per_serving(world, self.plan.cluster_kind));
         });
 
         let jobs = self.plan.rate * factor / RATE_PER_DROPLET * JOBS_PER_DROPLET;

@@ -4,7 +4,7 @@
 
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Leftover, Meanwhile};
+use crate::control::scaling::run::{DropletWork, Leftover, LockMode};
 use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, NewDroplet};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Message, OperationTag, PROTECT_TAG, elapsed,
@@ -94,14 +94,14 @@ pub async fn boot(
     clone: &TaggedClone,
 ) -> Result<Option<Droplet>, OperationError> {
     let creation = wait_until_created(work, clone);
-    let created = match work.wait_on(clone.id, Meanwhile::HandOver, creation).await {
+    let created = match work.wait_on(clone.id, LockMode::HandOver, creation).await {
         Err(stop) if stop.is_preempted() => return Ok(None),
         created => created?,
     };
     let state = match created {
         BootState::Reached(droplet) if !is_ready(&droplet) => {
             work.set_leftover(Some(Leftover::Visible));
-            work.wait_on(clone.id, Meanwhile::KeepLock, wait_until_ready(work, clone)).await?
+            work.wait_on(clone.id, LockMode::KeepLock, wait_until_ready(work, clone)).await?
         }
         BootState::TimedOut => {
             if !has_creation_failed(work, clone.id).await {
@@ -217,6 +217,6 @@ pub async fn take_over(
         clone.delete_pending_tag(work).await;
         Ok(())
     };
-    work.wait_on(clone.id, Meanwhile::KeepLock, swap_tags).await?;
+    work.wait_on(clone.id, LockMode::KeepLock, swap_tags).await?;
     Ok(TaggedClone { tag: operation.pending(), since: operation.at, ..clone })
 }

@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
+use super::{ClusterKind, TaggedClone, balancer, deletion, final_logs, minimum, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
     Done, DropletResult, OperationError, Outdated, ResultText, how_to_finish,
@@ -120,7 +120,7 @@ pub struct Removal<'a> {
     pub work: &'a DropletWork<'a>,
     pub clone: &'a TaggedClone,
     pub options: RemovalOptions,
-    form: Form,
+    cluster_kind: ClusterKind,
     /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
     /// Why the cluster needs another clone of the same scale-down, once that has turned out.
@@ -135,7 +135,7 @@ impl<'a> Removal<'a> {
             work,
             clone,
             options,
-            form: Form::of(&work.run.spec),
+            cluster_kind: ClusterKind::of(&work.run.spec),
             must_reattach_on_cancel: false,
             needs_clones: None,
             remarks: Vec::new(),
@@ -150,9 +150,9 @@ impl<'a> Removal<'a> {
     /// Removes the clone, or keeps it if it is needed. Releases `turn` as soon as the clone gets no
     /// new work, so that the next removal can start.
     pub async fn run(mut self, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
-        let Self { work, clone, options, form, .. } = self;
+        let Self { work, clone, options, cluster_kind, .. } = self;
         self.require_still_wanted()?;
-        if let Some(done) = form.postpone(&self).await? {
+        if let Some(done) = cluster_kind.postpone(&self).await? {
             return Ok(done);
         }
 
@@ -172,7 +172,7 @@ impl<'a> Removal<'a> {
 
         let result = self.drain_and_delete(place.as_ref()).await;
         if result.is_err()
-            && work.run.steering.reversible.is_requested(clone.id)
+            && work.run.handle.reversible.is_requested(clone.id)
             && let Some(place) = &place
         {
             return Box::pin(self.put_back(place)).await;
@@ -191,13 +191,13 @@ impl<'a> Removal<'a> {
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                 self.keep_clone(refusal.into()).await
             }
-            Err(stop) => Err(form.explain_unfinished(clone, stop)),
+            Err(stop) => Err(cluster_kind.explain_unfinished(clone, stop)),
         }
     }
 
     /// Refuses if a person has cancelled the removal.
     pub fn require_still_wanted(&self) -> Result<(), OperationError> {
-        if self.work.run.steering.reversible.is_requested(self.clone.id) {
+        if self.work.run.handle.reversible.is_requested(self.clone.id) {
             return Err(self.taken_back());
         }
         Ok(())
@@ -210,10 +210,10 @@ impl<'a> Removal<'a> {
     /// Undoes the removal at a person's request. The draining tag is removed last, so that recovery
     /// can still find the clone if this is interrupted.
     async fn put_back(&self, place: &FormerPlace) -> DropletResult {
-        let Self { work, clone, form, .. } = *self;
+        let Self { work, clone, cluster_kind, .. } = *self;
         let explain = |stop: OperationError| {
             if stop.is_refusal() {
-                return form.explain_unfinished(clone, stop);
+                return cluster_kind.explain_unfinished(clone, stop);
             }
             stop.and(format!(
                 "{} could not be put back, so the next scaling operation may still remove it. To \
@@ -288,7 +288,7 @@ impl<'a> Removal<'a> {
         if self.clone.check_removable(self.work).await?.is_none() {
             return Ok(None);
         }
-        self.form.withdraw(self).await.map(Some)
+        self.cluster_kind.withdraw(self).await.map(Some)
     }
 
     /// Refuses if the clone turns out to be needed before it is shut down.
@@ -297,7 +297,7 @@ impl<'a> Removal<'a> {
         place: Option<&FormerPlace>,
     ) -> Result<(), OperationError> {
         let Some(place) = place else { return Ok(()) };
-        self.form.drain(self, place).await?;
+        self.cluster_kind.drain(self, place).await?;
         if let Some(droplet) = &place.failed {
             final_logs::keep(self.work, droplet).await;
         }
@@ -305,7 +305,7 @@ impl<'a> Removal<'a> {
     }
 
     async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), OperationError> {
-        let Self { work, clone, options, form, .. } = *self;
+        let Self { work, clone, options, cluster_kind, .. } = *self;
 
         if place.served {
             self.require_still_spare().await?;
@@ -319,9 +319,9 @@ impl<'a> Removal<'a> {
             self.must_reattach_on_cancel = true;
             return Err(stop);
         }
-        form.require_idle(work, clone, &droplet).await?;
+        cluster_kind.require_idle(work, clone, &droplet).await?;
 
-        if !work.run.steering.reversible.commit(clone.id) {
+        if !work.run.handle.reversible.commit(clone.id) {
             return Err(self.taken_back());
         }
         if droplet.status != DropletStatus::Off
@@ -399,6 +399,6 @@ impl<'a> Removal<'a> {
         if observation.member(self.clone.id).is_some_and(Member::is_off) {
             return Err(OperationError::failed(FailureClass::Attach, "it is off"));
         }
-        self.form.return_to_service(self, observation).await
+        self.cluster_kind.return_to_service(self, observation).await
     }
 }

@@ -25,9 +25,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
-use super::{Form, TaggedClone};
+use super::{ClusterKind, TaggedClone};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Meanwhile, Run};
+use crate::control::scaling::run::{DropletWork, LockMode, Run};
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError};
 use crate::model::cluster::{
     Droplet, FailureClass, OperationTag, Preparation, UNPREPARED_TAG, advise, format_duration,
@@ -68,9 +68,9 @@ pub async fn prepare(
 
     let started_at = Instant::now();
     let cloud_init_remark = work
-        .wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.wait_for_droplet()))
+        .wait_on(droplet.id, LockMode::KeepLock, Box::pin(preparing.wait_for_droplet()))
         .await?;
-    let end = work.wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.run())).await?;
+    let end = work.wait_on(droplet.id, LockMode::KeepLock, Box::pin(preparing.run())).await?;
     let output = format!("{}\n{}", end.stdout, end.stderr);
     let is_recorded = work.run.progress.record_output(work.index, &output);
 
@@ -169,7 +169,7 @@ impl Preparing<'_> {
     /// jobs.
     async fn run_marked(&self, earlier_run: EarlierRun) -> Result<HookEnd, OperationError> {
         let work = self.work;
-        if matches!(Form::of(&work.run.spec), Form::Balancer) {
+        if matches!(ClusterKind::of(&work.run.spec), ClusterKind::Balancer) {
             work.run.lock.check().await?;
             return Ok(self.run_once().await);
         }

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use crate::control::scaling::response_watch::{Occasion, Reading, ResponseWatch, ServerErrors};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Meanwhile};
+use crate::control::scaling::run::{DropletWork, LockMode};
 use crate::control::scaling::{Origin, Phase};
 use crate::model::cluster::{DropletId, FailureClass, Observation};
 
@@ -36,7 +36,7 @@ pub async fn watch_responses(
         work.enter(Phase::Health);
     }
     let wait = Box::pin(wait_for_result(&mut watch, work, observation));
-    work.wait_on(droplet, Meanwhile::Unlock, wait).await
+    work.wait_on(droplet, LockMode::Unlock, wait).await
 }
 
 async fn wait_for_result(

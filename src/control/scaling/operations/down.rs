@@ -18,7 +18,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
-use crate::control::scaling::droplet::{Form, TaggedClone};
+use crate::control::scaling::droplet::{ClusterKind, TaggedClone};
 use crate::control::scaling::plan::{
     CostChange, PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock,
 };
@@ -244,7 +244,7 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
         let price = format_price(size.price);
         text.push(PlanLine::Droplet {
             action: format!("Remove clone {name} (id {id}, {price}) from cluster {cluster}"),
-            course: Form::of(context.spec).describe_removal(clone, context.spec).to_owned(),
+            course: ClusterKind::of(context.spec).describe_removal(clone, context.spec).to_owned(),
         });
     }
 
@@ -311,7 +311,7 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     let clones = planned.existing();
     if run.options.is_confirmed && run.spec.has_load_balancer() {
         for clone in clones {
-            run.steering.reversible.allow(clone.droplet);
+            run.handle.reversible.allow(clone.droplet);
         }
     }
     Box::pin(records::write_removal(run, clones)).await;
@@ -385,7 +385,7 @@ pub async fn remove_all(
 
         let removal = Removal::new(&work, &clone, options).unless(needs_clones);
         let result = work.end(removal.run(Some(turn)).await);
-        run.steering.reversible.end(clone.id);
+        run.handle.reversible.end(clone.id);
         match &result {
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                 // Only the first reason counts.

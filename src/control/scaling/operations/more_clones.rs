@@ -44,7 +44,7 @@ pub(super) async fn add_batches(run: &Run, first: Batch<'_>) -> Vec<DropletResul
 /// impossible keeps waiting, and its own operation reports the reason later.
 async fn next_batch(run: &Run) -> Batch<'_> {
     loop {
-        let resize = run.steering.resize.next_addition().await;
+        let resize = run.handle.resize.next_addition().await;
         let Some(created) = created_clones(run) else {
             sleep(PROGRESS_CHECK_INTERVAL).await;
             continue;
@@ -90,7 +90,7 @@ async fn take_batch<'a>(
     let record_tag = records::scaling_tag(run, &observation, &plan);
     let first_index = run.progress.clone_count();
     let additions = up::describe_additions(run, &plan, &observation, first_index, &record_tag)?;
-    if run.lock.is_preempted() || !run.steering.resize.take(resize) {
+    if run.lock.is_preempted() || !run.handle.resize.take(resize) {
         return Ok(None);
     }
 

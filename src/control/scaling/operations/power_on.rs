@@ -1,10 +1,10 @@
 //! Powers a droplet on. Unless it is outside the load balancer, this waits until it is healthy.
 
 use crate::control::scaling::droplet::responses::watch_responses;
-use crate::control::scaling::droplet::{Form, power};
+use crate::control::scaling::droplet::{ClusterKind, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
-use crate::control::scaling::run::{Meanwhile, Run};
+use crate::control::scaling::run::{LockMode, Run};
 use crate::control::scaling::{Change, Occasion, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::DropletId;
@@ -40,8 +40,8 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
         power::request_power_on(work, member.droplet.id).await?;
         work.set_unchecked(Done::new(&member.droplet.name, POWERED_ON));
 
-        let active = power::wait_until_on(work, &member.droplet, Meanwhile::Unlock).await?;
-        let remark = Form::of(&run.spec).resume(work, &active, observation).await?;
+        let active = power::wait_until_on(work, &member.droplet, LockMode::Unlock).await?;
+        let remark = ClusterKind::of(&run.spec).resume(work, &active, observation).await?;
         let errors = watch_responses(work, active.id, observation, Occasion::Cure).await?;
         Ok(Done::new(&member.droplet.name, ON).and(remark).and(errors))
     })

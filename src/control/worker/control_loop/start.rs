@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::{AccountOverview, AccountSetup, AccountTask};
-use super::cluster_task::{ClusterTask, Inbox};
+use super::cluster_task::{ClusterTask, PersistentState};
 use super::event;
 use super::event::EventKind;
 use super::shared_cache::SharedCache;
@@ -257,8 +257,8 @@ fn spawn_cluster_task(
 ) -> mpsc::UnboundedSender<Command> {
     // The channel has no limit, because a confirmed command must not be lost.
     let (sender, commands) = mpsc::unbounded_channel();
-    let inbox = Inbox::new(commands, cluster, focus == Some(index));
-    tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
+    let persistent = PersistentState::new(commands, cluster, focus == Some(index));
+    tokio::spawn(run_cluster(Arc::clone(shared), index, persistent));
     sender
 }
 
@@ -303,16 +303,16 @@ fn initial_state(
 }
 
 /// Runs the task of a cluster, and restarts it after a crash or with a new configuration.
-async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
+async fn run_cluster(shared: Arc<Shared>, index: usize, mut persistent: PersistentState) {
     let mut restart = None;
     loop {
         let delay =
             if restart == Some(Cancellation::Crash) { RESTART_DELAY } else { Duration::ZERO };
-        let task = ClusterTask::new(Arc::clone(&shared), index, &mut inbox, delay);
+        let task = ClusterTask::new(Arc::clone(&shared), index, &mut persistent, delay);
         match AssertUnwindSafe(task.run(restart)).catch_unwind().await {
             Ok(None) => return,
             Ok(Some(ClusterSetup { spec, policy, .. })) => {
-                inbox.policy = Arc::clone(&policy);
+                persistent.policy = Arc::clone(&policy);
                 shared.update(index, |cluster| {
                     cluster.spec = spec;
                     cluster.policy = policy;

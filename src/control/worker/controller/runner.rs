@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::Observer;
 use crate::control::scaling::{
-    Kind, Nonces, Operation, OperationEnd, Outcome, Reporter, Scaler, Steering,
+    Kind, Nonces, Operation, OperationEnd, OperationHandle, Outcome, Reporter, Scaler,
 };
 use crate::io::cloud::{Cloud, RecentRequests};
 use crate::model::cluster::{Advice, ClusterSpec, Droplet, Nonce, advise};
@@ -100,7 +100,7 @@ impl OperationRunner {
     pub fn run(
         self,
         operation: Operation,
-        steering: Steering,
+        handle: OperationHandle,
         report: Reporter,
         stop: CancellationToken,
     ) -> BoxFuture<'static, OperationEnd> {
@@ -110,7 +110,7 @@ impl OperationRunner {
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces)
                 .with_host(self.host)
-                .with_steering(steering)
+                .with_handle(handle)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 
 use super::fault::{Fault, HEALTH, REQUESTS, RESPONSES};
 use super::outcome::{Outcome, clock_time};
-use super::plan::{Driver, Form, MINUTE_S, Plan};
+use super::plan::{ClusterKind, Driver, MINUTE_S, Plan};
 use super::run::run;
 use crate::random::monitor::LONGEST_OPERATION;
 
@@ -72,7 +72,7 @@ impl Checker<'_> {
 
     /// Returns true if the fault hides a metric that autoscaling decides by.
     fn is_source_fault(&self) -> bool {
-        let has_balancer = self.plan.form != Form::QueueWorkers;
+        let has_balancer = self.plan.cluster_kind != ClusterKind::QueueWorkers;
         match self.plan.fault {
             Fault::BacklogFails => true,
             Fault::MissingScope("monitoring:read") => !self.plan.targets().is_empty(),

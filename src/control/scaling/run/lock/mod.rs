@@ -35,7 +35,7 @@ pub(crate) use self::preemption::UrgentChange;
 pub use self::preemption::giving_way;
 pub(super) use self::start::check_pause;
 pub use self::start::{acquire, read_with_lock};
-pub use self::wait::Meanwhile;
+pub use self::wait::LockMode;
 use super::Run;
 use crate::control::scaling::result::OperationError;
 use crate::io::cloud::ConsistentCloud;
@@ -156,7 +156,7 @@ pub async fn keep(run: &Run, mut ended: oneshot::Receiver<()>) {
     }
 
     lock.release().await;
-    run.steering.unlocked.cancel();
+    run.handle.unlocked.cancel();
 
     while timeout(Reservation::LIFETIME / 2, &mut ended).await.is_err() {
         reservation::renew(run).await;

@@ -292,7 +292,7 @@ async fn open_whenever_all_wait(run: &Run) {
             second.release().await;
         }
         if frees_its_caller(run) {
-            run.steering.unlocked.cancel();
+            run.handle.unlocked.cancel();
         }
     }
 }

@@ -181,7 +181,7 @@ async fn wait_until_lock_is_needed(run: &Run) -> Waiter {
     loop {
         // Until the operation has the lock, it is not known who may preempt it.
         let needed = run.lock.preemption.needed_urgency.get().copied().unwrap_or(Urgency::Rollback);
-        let waits_here = run.steering.urgent.waits_within(needed, step_poll * READ_POLLS).await;
+        let waits_here = run.handle.urgent.waits_within(needed, step_poll * READ_POLLS).await;
         let (Some(&needed), Some(clones)) =
             (run.lock.preemption.needed_urgency.get(), clones_in_waits(run))
         else {

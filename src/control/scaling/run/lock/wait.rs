@@ -20,7 +20,7 @@ const SHORTEST_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What an operation does with its lock while it waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meanwhile {
+pub enum LockMode {
     KeepLock,
     /// `detach` and autoscaling's additions may run meanwhile.
     OpenLock,
@@ -38,20 +38,20 @@ impl DropletWork<'_> {
     pub async fn wait_on<T>(
         &self,
         droplet: DropletId,
-        meanwhile: Meanwhile,
+        lock_mode: LockMode,
         wait: impl Future<Output = Result<T, OperationError>>,
     ) -> Result<T, OperationError> {
         let watch = Watch { work: self, droplet, missing_since: None };
         let watched = Box::pin(watch.during(wait));
         let is_successor = open::continues_successor(self.run, droplet).await;
-        match meanwhile {
-            Meanwhile::KeepLock => watched.await,
-            Meanwhile::OpenLock => self.wait_with_open_lock(droplet, watched).await,
-            Meanwhile::HandOver if is_successor || open::opens_for_new_clones(self.run) => {
+        match lock_mode {
+            LockMode::KeepLock => watched.await,
+            LockMode::OpenLock => self.wait_with_open_lock(droplet, watched).await,
+            LockMode::HandOver if is_successor || open::opens_for_new_clones(self.run) => {
                 self.wait_with_open_lock(droplet, self.unless_preempted(droplet, watched)).await
             }
-            Meanwhile::HandOver => self.unless_preempted(droplet, watched).await,
-            Meanwhile::Unlock => {
+            LockMode::HandOver => self.unless_preempted(droplet, watched).await,
+            LockMode::Unlock => {
                 Box::pin(give_up(self.run)).await;
                 watched.await
             }

@@ -71,7 +71,7 @@ pub fn scaling_tag(run: &Run, observation: &Observation, plan: &Plan) -> String 
     };
     let part_of = match first {
         Some(first) => Some(LargerChange::Addition(first.at)),
-        None => run.steering.replaced.clone().map(LargerChange::Replacement),
+        None => run.handle.replaced.clone().map(LargerChange::Replacement),
     };
     let removed = plan.existing().iter().map(|clone| &clone.name);
     let names: Vec<&str> = plan.new_names().iter().chain(removed).map(String::as_str).collect();
@@ -112,7 +112,7 @@ pub(super) async fn write_start(run: &Run, plan: &Plan, observation: &Observatio
     };
 
     // A recovery can precede a step of a series, but is not that step.
-    let position = if task == Task::Recover { None } else { run.steering.position.clone() };
+    let position = if task == Task::Recover { None } else { run.handle.position.clone() };
     let record = WorkRecord {
         droplets,
         name: first.droplet.name.clone(),

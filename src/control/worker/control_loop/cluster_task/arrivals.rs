@@ -21,23 +21,27 @@ impl ClusterTask<'_> {
         }
         let decides_result =
             operation.kind == Kind::Up && operation.outcome.as_ref().is_some_and(Outcome::is_done);
-        self.inbox.pending_additions.push(PendingAddition { clones, decides_result });
+        self.persistent.pending_additions.push(PendingAddition { clones, decides_result });
         decides_result
     }
 
     pub(super) fn pending_clones(&self) -> Vec<DropletId> {
-        self.inbox.pending_additions.iter().flat_map(|addition| addition.clones.clone()).collect()
+        self.persistent
+            .pending_additions
+            .iter()
+            .flat_map(|addition| addition.clones.clone())
+            .collect()
     }
 
     pub(super) fn count_arrivals(&mut self, observation: &Observation) {
         if self.is_observation_outdated() {
             return;
         }
-        for addition in std::mem::take(&mut self.inbox.pending_additions) {
+        for addition in std::mem::take(&mut self.persistent.pending_additions) {
             let arrivals: Vec<Arrival> =
                 addition.clones.iter().map(|id| observation.arrival(*id)).collect();
             if arrivals.contains(&Arrival::Pending) {
-                self.inbox.pending_additions.push(addition);
+                self.persistent.pending_additions.push(addition);
             } else if addition.decides_result {
                 let counter = (Kind::Up.key(), !arrivals.contains(&Arrival::Failed));
                 *self.state.operation_counts.entry(counter).or_default() += 1;

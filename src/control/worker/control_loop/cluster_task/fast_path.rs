@@ -18,7 +18,7 @@ pub(super) struct FastPath {
 impl ClusterTask<'_> {
     /// Starts or stops live sampling, and tells the sampler which droplets serve.
     pub(super) fn update_fast_path(&mut self) {
-        let is_enabled = self.state.auto && self.inbox.policy.fast_path;
+        let is_enabled = self.state.auto && self.persistent.policy.fast_path;
         if is_enabled
             && let Some(source) = &self.shared.live
             && let Some(observation) = self.state.observation()

@@ -38,7 +38,9 @@ use super::start::{ClusterSetup, Shared};
 use super::start_time::Workload;
 use super::state::{ClusterState, ConnectionState, DropletDetail, PastMetrics};
 use super::{detail, event};
-use crate::control::scaling::{OperationEnd, OperationState, Reporter, Steering, WaitingResize};
+use crate::control::scaling::{
+    OperationEnd, OperationHandle, OperationState, Reporter, WaitingResize,
+};
 use crate::control::worker::command::Command;
 use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::evaluation::Evaluation;
@@ -53,8 +55,8 @@ use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
 
 /// The state that survives a restart of the task, after a crash or a reload: pending commands,
-/// confirmed work, the view settings and the configured policy.
-pub(super) struct Inbox {
+/// confirmed work, the view settings and the configured policy. It is only kept in memory.
+pub(super) struct PersistentState {
     commands: mpsc::UnboundedReceiver<Command>,
     /// The policy as configured. The published policy has the limits that currently apply instead.
     pub policy: Arc<Policy>,
@@ -80,7 +82,7 @@ pub(super) struct Inbox {
     has_requested_release: bool,
 }
 
-impl Inbox {
+impl PersistentState {
     pub fn new(
         commands: mpsc::UnboundedReceiver<Command>,
         setup: &ClusterSetup,
@@ -116,7 +118,7 @@ enum ClusterJob {
 pub(super) struct ClusterTask<'a> {
     shared: Arc<Shared>,
     index: usize,
-    inbox: &'a mut Inbox,
+    persistent: &'a mut PersistentState,
     state: ClusterState,
     /// Whether `state` has changed since it was last published.
     needs_publish: bool,
@@ -160,7 +162,12 @@ pub(super) struct ClusterTask<'a> {
 
 impl<'a> ClusterTask<'a> {
     /// Starts from the last published state. The first refresh starts after `delay`.
-    pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
+    pub fn new(
+        shared: Arc<Shared>,
+        index: usize,
+        persistent: &'a mut PersistentState,
+        delay: Duration,
+    ) -> Self {
         let mut state = shared.state.borrow().clusters[index].clone();
         mark_crashed(&mut state, shared.cloud.clock().now());
         state.workload = Workload::default();
@@ -168,7 +175,7 @@ impl<'a> ClusterTask<'a> {
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();
         let mut controller =
-            shared.controller(&state.spec, &inbox.policy, range).with_upgrade(may_upgrade);
+            shared.controller(&state.spec, &persistent.policy, range).with_upgrade(may_upgrade);
         controller.observer = controller.observer.with_checks_beside_refresh();
         if let Some(cache) = &shared.cache {
             controller = controller.with_shared_cache(Arc::clone(cache));
@@ -201,7 +208,10 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
-            controls: OperationControls::new(None, Steering::with_resize(&inbox.resize)),
+            controls: OperationControls::new(
+                None,
+                OperationHandle::with_resize(&persistent.resize),
+            ),
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
             observed_at: start,
@@ -209,9 +219,9 @@ impl<'a> ClusterTask<'a> {
             new_setup: None,
             reporter,
             progress,
-            details: DetailSchedule::new(inbox.inspected, range, start),
+            details: DetailSchedule::new(persistent.inspected, range, start),
             fast_path: None,
-            inbox,
+            persistent,
             state,
             shared,
         }
@@ -230,7 +240,7 @@ impl<'a> ClusterTask<'a> {
             }
             let is_idle = self.operation.is_none()
                 && self.beside.is_empty()
-                && self.inbox.replacement.is_none();
+                && self.persistent.replacement.is_none();
             if is_idle && self.new_setup.is_some() {
                 return self.new_setup;
             }
@@ -239,14 +249,14 @@ impl<'a> ClusterTask<'a> {
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
             let replacement_event =
-                self.inbox.replacement.as_mut().map(|it| it.workflow.events.recv());
-            let series_event = self.inbox.series.as_mut().map(|it| it.workflow.events.recv());
-            let unlocked = &self.controls.steering.unlocked;
+                self.persistent.replacement.as_mut().map(|it| it.workflow.events.recv());
+            let series_event = self.persistent.series.as_mut().map(|it| it.workflow.events.recv());
+            let unlocked = &self.controls.handle.unlocked;
             let detail_due = self.details.due();
             tokio::select! {
                 // Poll in order, so that an operation's progress is handled before its end.
                 biased;
-                command = self.inbox.commands.recv() => {
+                command = self.persistent.commands.recv() => {
                     let Some(command) = command else {
                         self.give_up_queue(Cancellation::Exit);
                         let announcement = self.announce(Autoscaling::Off);
@@ -297,7 +307,7 @@ impl<'a> ClusterTask<'a> {
             Command::StopSeries { .. } => self.halt_series(),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
-                self.inbox.is_focused = cluster == self.index;
+                self.persistent.is_focused = cluster == self.index;
                 self.schedule();
             }
             Command::Range { range, .. } => {
@@ -308,12 +318,12 @@ impl<'a> ClusterTask<'a> {
                 }
             }
             Command::Inspect { droplet, .. } => {
-                self.inbox.inspected = droplet;
+                self.persistent.inspected = droplet;
                 let detail = self.details.inspect(droplet);
                 self.show_detail(detail);
             }
             Command::Configure { setup, .. } => {
-                self.inbox.newest_setup.send_replace(setup.clone());
+                self.persistent.newest_setup.send_replace(setup.clone());
                 self.new_setup = Some(setup);
                 self.log(EventKind::Configured);
             }
@@ -357,7 +367,7 @@ impl<'a> ClusterTask<'a> {
         let observation = self.state.evaluation.as_ref().map(|it| Arc::clone(&it.observation));
         let cloud = Arc::clone(&self.shared.cloud);
         let spec = Arc::clone(&self.state.spec);
-        let policy = Arc::clone(&self.inbox.policy);
+        let policy = Arc::clone(&self.persistent.policy);
         let host = Arc::clone(&self.shared.host);
         let unwritten = self.runner.observer.unwritten.clone();
 
@@ -370,7 +380,7 @@ impl<'a> ClusterTask<'a> {
     }
 
     fn wanted_metrics(&self) -> Vec<Metric> {
-        if self.inbox.is_focused {
+        if self.persistent.is_focused {
             return Metric::ALL.to_vec();
         }
 
@@ -525,10 +535,10 @@ impl<'a> ClusterTask<'a> {
             controller.start_drains(observation);
         }
 
-        for lane in self.inbox.queue.lanes_in_turn() {
+        for lane in self.persistent.queue.lanes_in_turn() {
             self.start_due(lane);
         }
-        let is_waiting = self.inbox.queue.delays_autoscaling();
+        let is_waiting = self.persistent.queue.delays_autoscaling();
         let is_person_next =
             (is_waiting && self.is_observation_outdated()) || self.has_head_start();
         if may_scale && !is_person_next && self.is_removal_in_the_way(evaluation) {
@@ -564,7 +574,7 @@ impl<'a> ClusterTask<'a> {
 
     /// Calculates the bill, and reads the invoice again once per `INVOICE_INTERVAL`.
     fn read_invoice(&mut self) {
-        if !self.inbox.is_focused {
+        if !self.persistent.is_focused {
             return;
         }
         self.update_bill();

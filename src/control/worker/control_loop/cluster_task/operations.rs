@@ -12,7 +12,8 @@ use super::queue::Lane;
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationEnd, OperationState, Outcome, Outdated, Reporter, Steering,
+    Change, Kind, Operation, OperationEnd, OperationHandle, OperationState, Outcome, Outdated,
+    Reporter,
 };
 use crate::control::worker::command::WaitingChange;
 use crate::control::worker::control_loop::event::EventKind;
@@ -32,7 +33,7 @@ const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 /// What the control loop shares with the running operation, or with the last one.
 pub(super) struct OperationControls {
-    pub steering: Steering,
+    pub handle: OperationHandle,
     /// Dropping this silences the operation's progress reports. That happens when the next
     /// operation starts, even if this one is still waiting in the background.
     progress_guard: DropGuard,
@@ -42,13 +43,13 @@ pub(super) struct OperationControls {
 }
 
 impl OperationControls {
-    pub fn new(change: Option<&Change>, steering: Steering) -> Self {
+    pub fn new(change: Option<&Change>, handle: OperationHandle) -> Self {
         let unreleased = match change {
             Some(Change::Deploy(deployment)) if deployment.is_fresh => Some(deployment.clone()),
             _ => None,
         };
         Self {
-            steering,
+            handle,
             progress_guard: CancellationToken::new().drop_guard(),
             is_setting_limits: change.is_some_and(|it| it.kind().whole() == Kind::Limit),
             unreleased,
@@ -82,7 +83,7 @@ impl ClusterTask<'_> {
         if awaits_snapshot {
             self.request_snapshot(change);
         } else {
-            self.inbox.has_requested_release |= kind == Kind::Deploy;
+            self.persistent.has_requested_release |= kind == Kind::Deploy;
             self.request_change(change);
         }
     }
@@ -98,7 +99,8 @@ impl ClusterTask<'_> {
         };
 
         self.beside.spawn(async move {
-            let run = |stop| runner.run(operation, Steering::default(), Arc::new(|_| {}), stop);
+            let run =
+                |stop| runner.run(operation, OperationHandle::default(), Arc::new(|_| {}), stop);
             Ok(cancelled_by(overdue, run).await.state)
         });
     }
@@ -106,7 +108,7 @@ impl ClusterTask<'_> {
     /// Runs a detach while the current operation is waiting with an open lock. That operation
     /// remains the current one, because the user can still extend or cancel it.
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
-        self.inbox.queue.continue_beside(&operation);
+        self.persistent.queue.continue_beside(&operation);
         // Only the end of the last attempt is logged, and no start, because each attempt has its
         // own ID.
         let droplet = operation.change.droplet();
@@ -117,10 +119,10 @@ impl ClusterTask<'_> {
         let deadline = Instant::now() + Lock::LONGEST_WAIT;
         let task = self.beside.spawn(async move {
             loop {
-                let steering = Steering::default();
+                let handle = OperationHandle::default();
                 let report = Arc::new(|_: &OperationState| {});
                 let end =
-                    runner.fork().run(operation.clone(), steering, report, stopped.clone()).await;
+                    runner.fork().run(operation.clone(), handle, report, stopped.clone()).await;
                 // Retry if the lock was unavailable, because the other operation may just have
                 // closed it to make a change.
                 if !end.was_locked_out() || Instant::now() >= deadline {
@@ -147,7 +149,7 @@ impl ClusterTask<'_> {
         {
             self.state.workload.checks.push(Arc::clone(shown));
         }
-        self.inbox.queue.take(Lane::Started);
+        self.persistent.queue.take(Lane::Started);
         self.publish_queue();
         self.operation_ended_at = Instant::now();
         self.refresh_soon();
@@ -161,7 +163,7 @@ impl ClusterTask<'_> {
             self.state.workload.current.as_ref().is_some_and(|it| it.kind() == Kind::Down);
         if !is_removing
             || !self.state.is_lock_open()
-            || self.controls.steering.reversible.has_request()
+            || self.controls.handle.reversible.has_request()
         {
             return false;
         }
@@ -190,7 +192,7 @@ impl ClusterTask<'_> {
     /// Waits for the short operations that may finish after a stop, and publishes their results.
     pub(super) async fn finish_brief_work(&mut self) {
         let is_brief =
-            self.controls.is_setting_limits || self.controls.steering.reversible.has_request();
+            self.controls.is_setting_limits || self.controls.handle.reversible.has_request();
         if is_brief && let Some(mut operation) = self.operation.take() {
             let in_time = timeout(STOP_GRACE, &mut operation).await;
             self.may_interrupt.token().cancel();
@@ -228,7 +230,7 @@ impl ClusterTask<'_> {
         report: Reporter,
     ) -> impl Future<Output = OperationEnd> + use<> {
         let runner = self.runner.fork_for(nonce);
-        let steering = self.controls.steering.clone();
+        let handle = self.controls.handle.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -236,7 +238,7 @@ impl ClusterTask<'_> {
                 shared.stopped.cancelled().await;
                 may_interrupt.cancelled().await;
             };
-            let run = |stop| runner.run(operation, steering, report, stop);
+            let run = |stop| runner.run(operation, handle, report, stop);
             let end = cancelled_by(interrupted, run).await;
             drop(shared);
             end
@@ -292,7 +294,7 @@ impl ClusterTask<'_> {
             }
         }
 
-        if self.inbox.has_requested_release {
+        if self.persistent.has_requested_release {
             goals.push(Goal::Release(None));
         }
         goals
@@ -317,8 +319,8 @@ impl ClusterTask<'_> {
             self.log_start(&nonce, kind, operation.change.droplet(), operation.reason());
         }
 
-        let steering = self.controls.steering.for_next_operation();
-        self.controls = OperationControls::new(Some(&operation.change), steering);
+        let handle = self.controls.handle.for_next_operation();
+        self.controls = OperationControls::new(Some(&operation.change), handle);
         let reporter = self.reporter_with_cause(operation.cause().plain());
         self.state.workload.current = Some(operation.clone());
         let running = self.run_operation(operation, nonce, reporter);
@@ -456,13 +458,13 @@ impl ClusterTask<'_> {
     fn continue_after(&mut self, end: &OperationEnd, droplet: Option<DropletId>) {
         if end.was_taken_back() {
             self.record_taken_back(end);
-        } else if end.was_locked_out() && self.inbox.queue.outlasts_lost_lock() {
+        } else if end.was_locked_out() && self.persistent.queue.outlasts_lost_lock() {
             let event = EventKind::OperationPostponed { kind: end.state.kind, droplet };
             self.log(event.of_operation(&end.state.nonce));
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.was_preempted);
         }
-        let had_resize = self.inbox.resize.get().is_some();
+        let had_resize = self.persistent.resize.get().is_some();
         self.handle_progress(end.state.clone());
         self.review_queue(end);
         if self.operation.is_some() {
@@ -472,7 +474,7 @@ impl ClusterTask<'_> {
         // Do not refresh right after a refusal, because that would start the refused operation
         // again. The exception is a confirmed change that is waiting and could start now.
         let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
-        let is_person_waiting = had_resize || self.inbox.queue.others().next().is_some();
+        let is_person_waiting = had_resize || self.persistent.queue.others().next().is_some();
         if !was_refused || (is_person_waiting && !end.was_locked_out()) {
             self.must_refresh = true;
         }

@@ -10,7 +10,7 @@ use crate::model::findings::Level;
 
 impl ClusterTask<'_> {
     pub(super) fn put_back(&mut self, ids: &[DropletId]) {
-        let waiting = match self.inbox.resize.get().map(|resize| resize.change) {
+        let waiting = match self.persistent.resize.get().map(|resize| resize.change) {
             Some(Change::Down(Selection::Droplets(waiting))) => waiting,
             _ => Vec::new(),
         };
@@ -24,7 +24,7 @@ impl ClusterTask<'_> {
 
     fn reverse_removal(&mut self, id: DropletId) {
         let name = self.name_in_operation(id).unwrap_or_else(|| format!("droplet {id}"));
-        let reversal = self.controls.steering.reversible.request(id);
+        let reversal = self.controls.handle.reversible.request(id);
         let text = match reversal {
             Some(Reversal::Possible | Reversal::Requested) => format!("Putting {name} back"),
             Some(Reversal::TooLate) => format!("It is too late for {name}: its shutdown has begun"),

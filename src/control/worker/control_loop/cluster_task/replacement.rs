@@ -63,7 +63,7 @@ impl ClusterTask<'_> {
         replacement.only_deletes = confirmed.only_deletes;
         let reason = confirmed.verb().ongoing(&droplet.name);
         let workflow = self.spawn_workflow(|context| replace(replacement, context));
-        self.inbox.replacement =
+        self.persistent.replacement =
             Some(RunningReplacement { droplet, reason, workflow, announced: None, leaving: id });
         self.publish_queue();
     }
@@ -72,7 +72,7 @@ impl ClusterTask<'_> {
         if let Some(refusal) = &self.shared.refusal {
             return Err(refusal.to_advice());
         }
-        if let Some(running) = &self.inbox.replacement {
+        if let Some(running) = &self.persistent.replacement {
             return Err(advise!("the replacement of {} is still running", running.droplet.name));
         }
         let droplet = self.state.observation().and_then(|cluster| cluster.droplet(id));
@@ -81,7 +81,7 @@ impl ClusterTask<'_> {
 
     /// Shows the progress or a message of the replacement. `None` means that it has ended.
     pub(super) fn handle_replacement_event(&mut self, event: Option<WorkflowEvent<Removal>>) {
-        let Some(running) = &mut self.inbox.replacement else { return };
+        let Some(running) = &mut self.persistent.replacement else { return };
         let droplet = Some(running.droplet.id);
 
         match event {
@@ -106,7 +106,7 @@ impl ClusterTask<'_> {
                 self.log(NewEvent { operation, ..message.into() });
             }
             None => {
-                self.inbox.replacement = None;
+                self.persistent.replacement = None;
                 // A step that has not reported its end would hold up every later change.
                 if self.operation.is_none() && self.state.running_change().is_some() {
                     mark_crashed(&mut self.state, self.shared.cloud.clock().now());

@@ -56,7 +56,7 @@ impl ClusterTask<'_> {
     /// Returns the time between two refreshes of a small cluster.
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
-        let awaits_lock = self.inbox.queue.needs_lock();
+        let awaits_lock = self.persistent.queue.needs_lock();
         // Poll often while another machine has requested the lock, so that autoscaling resumes as
         // soon as that change is done.
         let observation = self.state.observation();
@@ -64,7 +64,7 @@ impl ClusterTask<'_> {
             && observation.is_some_and(|seen| seen.lock_request(&self.state.spec).is_some());
         let interval = if self.operation.is_some() || awaits_lock || awaits_person {
             self.interval_during_operation()
-        } else if self.inbox.is_focused || self.state.auto {
+        } else if self.persistent.is_focused || self.state.auto {
             timing.poll
         } else {
             timing.poll * BACKGROUND_INTERVAL_FACTOR
@@ -85,7 +85,7 @@ impl ClusterTask<'_> {
             self.state.observation().is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
-        let is_urgent = self.inbox.queue.others().any(|entry| entry.change.is_urgent());
+        let is_urgent = self.persistent.queue.others().any(|entry| entry.change.is_urgent());
         let interval = if !is_urgent && (is_releasing || self.is_operation_waiting()) {
             timing.poll
         } else {

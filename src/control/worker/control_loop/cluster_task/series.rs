@@ -61,7 +61,7 @@ impl ClusterTask<'_> {
 
         let staying = self.find_staying(droplets);
         let workflow = self.spawn_workflow(|context| run(series, staying, context));
-        self.inbox.series = Some(RunningSeries { workflow, is_stopped_by_release: false });
+        self.persistent.series = Some(RunningSeries { workflow, is_stopped_by_release: false });
     }
 
     /// Returns the chosen droplets that are not being removed. Only these get a test login, because
@@ -81,7 +81,7 @@ impl ClusterTask<'_> {
         if let Some(refusal) = &self.shared.refusal {
             return Err(refusal.to_advice());
         }
-        if self.inbox.series.is_some() {
+        if self.persistent.series.is_some() {
             return Err("another one is still running".into());
         }
         let evaluation = self.state.evaluation.as_ref().ok_or("the cluster has not been read")?;
@@ -89,7 +89,7 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn halt_series(&mut self) {
-        let Some(running) = &self.inbox.series else { return };
+        let Some(running) = &self.persistent.series else { return };
         running.workflow.stop.after_step.cancel();
         self.change_series(|state| state.is_halting = true);
     }
@@ -97,7 +97,7 @@ impl ClusterTask<'_> {
     /// Stops the series after its present step, because a release replaces the droplets that are
     /// left.
     pub(super) fn halt_series_for_release(&mut self) {
-        if let Some(running) = &mut self.inbox.series {
+        if let Some(running) = &mut self.persistent.series {
             running.is_stopped_by_release = true;
         }
         self.halt_series();
@@ -106,7 +106,7 @@ impl ClusterTask<'_> {
     /// Waits for a stopped series to end and publishes its result, so that the program can tell the
     /// user how to continue.
     pub(super) async fn follow_series_to_end(&mut self) {
-        while let Some(running) = &mut self.inbox.series {
+        while let Some(running) = &mut self.persistent.series {
             let event = running.workflow.events.recv().await;
             self.handle_series_event(event);
             self.shared.update(self.index, |published| published.clone_from(&self.state));
@@ -144,7 +144,8 @@ impl ClusterTask<'_> {
     }
 
     fn end_series(&mut self, mut end: SeriesEnd) {
-        end.is_for_release = self.inbox.series.take().is_some_and(|it| it.is_stopped_by_release);
+        end.is_for_release =
+            self.persistent.series.take().is_some_and(|it| it.is_stopped_by_release);
         let now = self.shared.cloud.clock().now();
         self.change_series(|state| {
             state.ended_at = Some(now);

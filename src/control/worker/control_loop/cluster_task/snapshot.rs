@@ -19,9 +19,9 @@ use crate::model::release::Deployment;
 impl ClusterTask<'_> {
     /// Starts the snapshot, and lets its release wait for it.
     pub(super) fn request_snapshot(&mut self, change: WaitingChange) {
-        let actions = self.inbox.queue.wait(change, Warnings::default());
+        let actions = self.persistent.queue.wait(change, Warnings::default());
         self.carry_out(actions);
-        let release = self.inbox.queue.get(Lane::Snapshot);
+        let release = self.persistent.queue.get(Lane::Snapshot);
         let Some(deployment) = release.and_then(WaitingChange::awaited_snapshot) else { return };
 
         if let Some(base) = self.state.observation().and_then(Observation::base_member) {
@@ -32,7 +32,7 @@ impl ClusterTask<'_> {
     }
 
     fn fail_snapshot(&mut self, event: EventKind) {
-        let action = self.inbox.queue.cancel(Lane::Snapshot, Cancellation::FailedSnapshot);
+        let action = self.persistent.queue.cancel(Lane::Snapshot, Cancellation::FailedSnapshot);
         self.carry_out(action);
         self.log(event);
     }
@@ -64,7 +64,7 @@ impl ClusterTask<'_> {
 
     /// Starts the release once its snapshot is finished, unless another release has superseded it.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, Advice>) {
-        let release = self.inbox.queue.get(Lane::Snapshot);
+        let release = self.persistent.queue.get(Lane::Snapshot);
         if release.and_then(WaitingChange::awaited_snapshot).is_none_or(|it| it.snapshot != name) {
             return;
         }
@@ -78,7 +78,8 @@ impl ClusterTask<'_> {
             }
         };
 
-        if let Some(WaitingChange::Operation(mut operation)) = self.inbox.queue.take(Lane::Snapshot)
+        if let Some(WaitingChange::Operation(mut operation)) =
+            self.persistent.queue.take(Lane::Snapshot)
             && let Change::Deploy(deployment) = &mut operation.change
         {
             deployment.release.other.image = image.id;

@@ -34,7 +34,7 @@ impl ClusterTask<'_> {
         self.publish_queue();
         let warnings = self.warnings(&change).unwrap_or_default();
         let start = self.state.start_time(&change);
-        let actions = self.inbox.queue.confirm(change, warnings, &start);
+        let actions = self.persistent.queue.confirm(change, warnings, &start);
         self.carry_out(actions);
         self.schedule();
     }
@@ -46,8 +46,8 @@ impl ClusterTask<'_> {
         }
         self.notice_taken_resize();
 
-        let actions = self.inbox.queue.wait(resize.operation().into(), Warnings::default());
-        self.inbox.resize.replace(Some(resize));
+        let actions = self.persistent.queue.wait(resize.operation().into(), Warnings::default());
+        self.persistent.resize.replace(Some(resize));
         self.carry_out(actions);
         self.start_due(Lane::Resize);
         if self.operation.is_none() {
@@ -57,7 +57,7 @@ impl ClusterTask<'_> {
 
     pub(super) fn withdraw(&mut self, lane: Lane) {
         self.notice_taken_resize();
-        let action = self.inbox.queue.cancel(lane, Cancellation::Withdrawn);
+        let action = self.persistent.queue.cancel(lane, Cancellation::Withdrawn);
         if action.is_none() {
             self.log(too_late());
         }
@@ -65,14 +65,14 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn withdraw_detach(&mut self, id: DropletId) {
-        match self.inbox.queue.detach_of(id).map(|entry| entry.lane) {
+        match self.persistent.queue.detach_of(id).map(|entry| entry.lane) {
             Some(lane) => self.withdraw(lane),
             None => self.log(too_late()),
         }
     }
 
     pub(super) fn give_up_queue(&mut self, why: Cancellation) {
-        let actions = self.inbox.queue.give_up(why);
+        let actions = self.persistent.queue.give_up(why);
         self.carry_out(actions);
         self.shared.update(self.index, |published| published.clone_from(&self.state));
     }
@@ -80,7 +80,7 @@ impl ClusterTask<'_> {
     /// Starts the change of a lane if nothing is in its way, and its plan has gained no warning.
     pub(super) fn start_due(&mut self, lane: Lane) {
         self.publish_queue();
-        let Some(entry) = self.inbox.queue.due(lane).cloned() else { return };
+        let Some(entry) = self.persistent.queue.due(lane).cloned() else { return };
         if self.is_observation_outdated() {
             return;
         }
@@ -94,9 +94,9 @@ impl ClusterTask<'_> {
         warnings.0.retain(|new| !entry.accepted.iter().any(|old| old.covers(new)));
         let action = if warnings.is_empty() {
             if matches!(entry.change, WaitingChange::Replacement(_)) {
-                self.inbox.head_start_until = Some(Instant::now() + HEAD_START);
+                self.persistent.head_start_until = Some(Instant::now() + HEAD_START);
             }
-            self.inbox.queue.start_due(lane, recovery)
+            self.persistent.queue.start_due(lane, recovery)
         } else {
             let (verb, object) = entry.change.action(self.state.observation());
             let name = capitalize(&verb.ongoing(&object));
@@ -106,7 +106,7 @@ impl ClusterTask<'_> {
             );
             self.log(notice(Level::Warning, text));
             self.state.unconfirmed = Some(Arc::new(entry.change));
-            self.inbox.queue.cancel(lane, Cancellation::Unconfirmed)
+            self.persistent.queue.cancel(lane, Cancellation::Unconfirmed)
         };
         self.carry_out(action);
     }
@@ -122,13 +122,13 @@ impl ClusterTask<'_> {
             if is_stopped { Some(Cancellation::Exit) } else { None }
         };
 
-        let mut actions = self.inbox.queue.end_operation(end.was_locked_out(), &obstacle);
+        let mut actions = self.persistent.queue.end_operation(end.was_locked_out(), &obstacle);
         // Another process has already added the droplets, but the user's limits that keep them
         // still have to be written.
         if let [Action::EndResize(resize), ..] = &actions[..]
             && matches!(end.outdated(), Some(Outdated::Reached { .. }))
         {
-            self.inbox.resize.replace(None);
+            self.persistent.resize.replace(None);
             self.keep_count(resize);
             actions.remove(0);
         }
@@ -147,7 +147,7 @@ impl ClusterTask<'_> {
                 Action::Recover(recovery) => self.start(recovery),
                 Action::Cancel(change, why) => self.cancel(&change, why),
                 Action::EndResize(resize) => {
-                    self.inbox.resize.replace(None);
+                    self.persistent.resize.replace(None);
                     self.log(EventKind::OperationDropped(resize.change.kind()));
                 }
             }
@@ -157,11 +157,11 @@ impl ClusterTask<'_> {
 
     pub(super) fn publish_queue(&mut self) {
         self.notice_taken_resize();
-        self.inbox.queue.review(|change| awaits_clones(change, &self.state));
-        self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
-        self.state.workload.queue = self.inbox.queue.clone();
+        self.persistent.queue.review(|change| awaits_clones(change, &self.state));
+        self.state.being_replaced = self.persistent.replacement.as_ref().map(|it| it.droplet.id);
+        self.state.workload.queue = self.persistent.queue.clone();
         self.state.workload.is_replacement_starting = self.has_head_start()
-            && self.inbox.replacement.as_ref().is_some_and(RunningReplacement::is_starting);
+            && self.persistent.replacement.as_ref().is_some_and(RunningReplacement::is_starting);
         self.needs_publish = true;
     }
 
@@ -170,7 +170,7 @@ impl ClusterTask<'_> {
         // The running operation can take the resize at any moment. If it already has, it is too
         // late to cancel.
         if let Some(resize) = change.resize()
-            && self.inbox.resize.replace(None).is_none()
+            && self.persistent.resize.replace(None).is_none()
         {
             if why == Cancellation::Withdrawn {
                 self.log(too_late());
@@ -199,8 +199,8 @@ impl ClusterTask<'_> {
     }
 
     fn notice_taken_resize(&mut self) {
-        if self.inbox.resize.get().is_none()
-            && let Some(change) = self.inbox.queue.take(Lane::Resize)
+        if self.persistent.resize.get().is_none()
+            && let Some(change) = self.persistent.queue.take(Lane::Resize)
             && let Some(resize) = change.resize()
         {
             self.keep_count(resize);
@@ -226,12 +226,12 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn has_head_start(&self) -> bool {
-        self.inbox.head_start_until.is_some_and(|until| Instant::now() < until)
+        self.persistent.head_start_until.is_some_and(|until| Instant::now() < until)
     }
 
     /// Returns the new clones without which the minimum refuses a waiting change.
     pub(super) fn needed_clones(&self) -> Vec<DropletId> {
-        for entry in self.inbox.queue.others() {
+        for entry in self.persistent.queue.others() {
             if let Some(StartTime::AfterAddition(clones)) =
                 self.state.wait_for_clones(&entry.change)
             {
@@ -268,35 +268,35 @@ impl ClusterTask<'_> {
     /// Returns the urgency to announce for the waiting changes. During an open lock, it is lowered
     /// if a preemption would not let them start any sooner.
     fn urgency_of_queue(&self) -> Urgency {
-        let urgency = self.inbox.queue.urgency();
+        let urgency = self.persistent.queue.urgency();
         let Some(observation) = self.state.observation() else { return urgency };
         let may_end_lock = urgency == Urgency::Rollback
             && !observation.is_rollback_behind_open_lock(&self.state.spec);
         if observation.open_lock().is_none() || may_end_lock {
             return urgency;
         }
-        self.inbox.queue.urgency_beside_open_lock()
+        self.persistent.queue.urgency_beside_open_lock()
     }
 
     /// Tells the holder of the lock that a change is waiting: directly if the holder is this task's
     /// operation, and with a lock request otherwise.
     pub(super) fn announce_waiting(&mut self) {
-        let queue = &self.inbox.queue;
+        let queue = &self.persistent.queue;
         let needs_lock = queue.needs_lock();
         let urgency = self.urgency_of_queue();
-        self.controls.steering.urgent.set(urgency);
+        self.controls.handle.urgent.set(urgency);
 
         let is_behind_others = self.state.is_locked_by_others() || queue.was_locked_out;
         let is_starting = queue.is_starting() || self.has_head_start();
         // Also withdraw the lock request during an API outage, because the change could not start
         // even if the lock became free.
         if self.retry_at.is_some() || (!needs_lock && !is_starting) {
-            self.inbox.waiting_tag = None;
+            self.persistent.waiting_tag = None;
             return;
         }
 
         let is_written =
-            self.inbox.waiting_tag.as_ref().is_some_and(|(_, written)| *written == urgency);
+            self.persistent.waiting_tag.as_ref().is_some_and(|(_, written)| *written == urgency);
         let base = self.state.observation().and_then(|observation| observation.base);
         if needs_lock
             && is_behind_others
@@ -304,7 +304,7 @@ impl ClusterTask<'_> {
             && let Some(base) = base
         {
             let guard = self.write_waiting_tag(base, urgency);
-            self.inbox.waiting_tag = Some((guard, urgency));
+            self.persistent.waiting_tag = Some((guard, urgency));
         }
     }
 

@@ -76,7 +76,7 @@ impl ClusterTask<'_> {
         F: Future<Output = ()> + Send + 'static,
     {
         let shared = Arc::clone(&self.shared);
-        let reloads = self.inbox.newest_setup.subscribe();
+        let reloads = self.persistent.newest_setup.subscribe();
         let setup = reloads.borrow().clone();
         let controller = shared
             .controller(&setup.spec, &setup.policy, Duration::ZERO)

@@ -8,7 +8,7 @@ use crate::model::cluster::SeriesPosition;
 
 /// Lets the caller change, cancel or preempt a running operation. With the default, nothing does.
 #[derive(Clone, Default)]
-pub struct Steering {
+pub struct OperationHandle {
     pub(crate) resize: WaitingResize,
     pub(crate) reversible: ReversibleRemovals,
     pub(crate) urgent: UrgentChange,
@@ -21,7 +21,7 @@ pub struct Steering {
     pub(crate) replaced: Option<String>,
 }
 
-impl Steering {
+impl OperationHandle {
     pub(crate) fn with_resize(resize: &WaitingResize) -> Self {
         Self { resize: resize.clone(), ..Self::default() }
     }

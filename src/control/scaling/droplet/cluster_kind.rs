@@ -8,7 +8,7 @@ use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, OperationError, how_to_finish};
-use crate::control::scaling::run::{DropletWork, Meanwhile};
+use crate::control::scaling::run::{DropletWork, LockMode};
 use crate::model::cluster::{Advice, ClusterSpec, Droplet, DropletId, Member, Observation, advise};
 use crate::model::policy::Refusal;
 
@@ -16,14 +16,14 @@ const UNCHECKED: &str = "without `clone.check`, its health is unknown";
 
 /// How the droplets of a cluster get their work.
 #[derive(Debug, Clone, Copy)]
-pub enum Form {
+pub enum ClusterKind {
     /// A load balancer is configured to send the droplets requests, though it may be missing now.
     Balancer,
     /// The droplets are queue workers, which fetch jobs as soon as they have booted.
     Jobs,
 }
 
-impl Form {
+impl ClusterKind {
     pub fn of(spec: &ClusterSpec) -> Self {
         if spec.has_load_balancer() { Self::Balancer } else { Self::Jobs }
     }
@@ -107,7 +107,7 @@ impl Form {
             Self::Balancer => {
                 let balancer =
                     observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
-                wait_for_health(work, balancer, droplet, observation, results, Meanwhile::OpenLock)
+                wait_for_health(work, balancer, droplet, observation, results, LockMode::OpenLock)
                     .await
             }
             Self::Jobs if work.run.spec.clone.check.is_none() => Ok(Some(UNCHECKED.into())),
