@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::control::setup::{
-    Builder, Cluster, Configured, Inventory, SetupError, Wishes, propose,
+    Builder, Cluster, Configured, InitOptions, Inventory, SetupError, propose,
 };
 use dropscale::simulator::{
     ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World,
@@ -52,7 +52,8 @@ impl Account {
                 builder.power_on(droplet).await?;
             }
             let inventory = Inventory::read(&cloud).await?;
-            let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
+            let proposal =
+                propose(&inventory, &InitOptions::default(), &Configured::default()).unwrap();
             builder.build(&proposal, power_off, &CancellationToken::new()).await
         };
         tokio::time::timeout(PATIENCE, work).await.ok()
@@ -105,7 +106,8 @@ async fn health_checks_that_cannot_be_read_are_reported() {
         });
         let cloud = SimulatedCloud::new(account.world.clone(), Arc::new(account.clock));
         let inventory = Inventory::read(&cloud).await.unwrap();
-        let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
+        let proposal =
+            propose(&inventory, &InitOptions::default(), &Configured::default()).unwrap();
         let say = |text: &str| text.clone_into(&mut said.lock().unwrap());
         let cluster = Builder::new(&cloud, &say)
             .build(&proposal, false, &CancellationToken::new())
@@ -201,7 +203,7 @@ async fn a_snapshot_that_was_finished_during_the_confirmation_is_not_taken_again
     let cloud = SimulatedCloud::new(account.world.clone(), Arc::new(account.clock));
     let propose = async || {
         let inventory = Inventory::read(&cloud).await.unwrap();
-        propose(&inventory, &Wishes::default(), &Configured::default()).unwrap()
+        propose(&inventory, &InitOptions::default(), &Configured::default()).unwrap()
     };
     let (builder, proposal) = (Builder::new(&cloud, &|_| {}), propose().await);
     let stop = CancellationToken::new();
@@ -224,7 +226,8 @@ async fn a_droplet_is_powered_on_again_when_the_user_stops_the_snapshot() {
         let account = Account::new();
         let cloud = SimulatedCloud::new(account.world.clone(), Arc::new(account.clock));
         let inventory = Inventory::read(&cloud).await.unwrap();
-        let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
+        let proposal =
+            propose(&inventory, &InitOptions::default(), &Configured::default()).unwrap();
         let stop = tokio::time::sleep(Duration::from_secs(seconds));
         let builder = Builder::new(&cloud, &|_| {});
         let result =

@@ -28,7 +28,7 @@ pub(crate) use certificate::{
 pub(crate) use domain::{is_in_zone, parse_domain};
 pub use inventory::{Configured, Inventory};
 pub(crate) use proposal::{Candidate, Proposal, ProposalError, Wanted};
-pub use proposal::{Wishes, propose};
+pub use proposal::{InitOptions, propose};
 pub(crate) use snapshot::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
 pub(crate) use steps::{SNAPSHOT_MONTHLY_PER_GB, SetupStep};
 pub(crate) use undo::{TagRemoval, UndoError};

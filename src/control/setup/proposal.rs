@@ -1,4 +1,4 @@
-//! Derives a cluster from what exists in an account. Pure: the same account and wishes give the
+//! Derives a cluster from what exists in an account. Pure: the same account and options give the
 //! same proposal, so that an interrupted run can be repeated.
 
 use super::inventory::{Configured, Inventory, is_manual, is_member};
@@ -14,7 +14,7 @@ use crate::util::suggest::did_you_mean;
 
 /// The user's explicit choices for a new cluster. Whatever is left out is proposed.
 #[derive(Debug, Clone, Default)]
-pub struct Wishes {
+pub struct InitOptions {
     /// The name of the cluster in the configuration.
     pub name: Option<String>,
     /// The base droplet, by name or id.
@@ -141,12 +141,12 @@ impl ToAdvice for ProposalError {
 
 pub fn propose(
     inventory: &Inventory,
-    wishes: &Wishes,
+    options: &InitOptions,
     configured: &Configured,
 ) -> Result<Proposal, ProposalError> {
-    let base = choose_base(inventory, wishes, configured)?;
-    let balancer = find_balancer(inventory, wishes, base)?;
-    if wishes.is_without_load_balancer
+    let base = choose_base(inventory, options, configured)?;
+    let balancer = find_balancer(inventory, options, base)?;
+    if options.is_without_load_balancer
         && let Some(balancer) = balancer
     {
         return Err(ProposalError::BehindBalancer {
@@ -156,24 +156,24 @@ pub fn propose(
     }
 
     let others = other_members(inventory, balancer, base);
-    let tag = match given_tag(wishes, balancer) {
+    let tag = match given_tag(options, balancer) {
         Some(tag) => tag.to_owned(),
         None => choose_tag(inventory, configured, base, &others),
     };
-    let name = match &wishes.name {
+    let name = match &options.name {
         Some(name) => name.clone(),
         None => unused(&tag, |name| configured.names.iter().any(|taken| taken == name)),
     };
-    let clone_prefix = match &wishes.clone_prefix {
+    let clone_prefix = match &options.clone_prefix {
         Some(prefix) => prefix.clone(),
         None => choose_prefix(inventory, configured, base, &tag),
     };
 
     let cluster = ClusterParts { base, others: &others, tag: &tag, clone_prefix: &clone_prefix };
-    let snapshot = choose_snapshot(inventory, wishes.snapshot.as_deref(), &cluster);
+    let snapshot = choose_snapshot(inventory, options.snapshot.as_deref(), &cluster);
     let load_balancer = match balancer {
         Some(balancer) => Wanted::Found(balancer.clone()),
-        None => Wanted::Missing(new_balancer(inventory, wishes, base, &tag)),
+        None => Wanted::Missing(new_balancer(inventory, options, base, &tag)),
     };
 
     Ok(Proposal {
@@ -183,7 +183,7 @@ pub fn propose(
         tag,
         snapshot,
         load_balancer,
-        needs_load_balancer: !wishes.is_without_load_balancer,
+        needs_load_balancer: !options.is_without_load_balancer,
         others,
     })
 }
@@ -200,8 +200,8 @@ fn other_members(
 }
 
 /// Returns the cluster's tag if the user or the load balancer names one.
-fn given_tag<'a>(wishes: &'a Wishes, balancer: Option<&'a LoadBalancer>) -> Option<&'a str> {
-    if let Some(tag) = &wishes.tag {
+fn given_tag<'a>(options: &'a InitOptions, balancer: Option<&'a LoadBalancer>) -> Option<&'a str> {
+    if let Some(tag) = &options.tag {
         return Some(tag);
     }
     match &balancer?.membership {
@@ -222,10 +222,10 @@ fn choose_prefix(
 
 fn choose_base<'a>(
     inventory: &'a Inventory,
-    wishes: &Wishes,
+    options: &InitOptions,
     configured: &Configured,
 ) -> Result<&'a Droplet, ProposalError> {
-    if let Some(name) = &wishes.base {
+    if let Some(name) = &options.base {
         let base = find_droplet(inventory, name)?;
         return match configured.cluster_of(base) {
             Some(cluster) => Err(ProposalError::AlreadyConfigured(cluster.to_owned())),
@@ -234,11 +234,12 @@ fn choose_base<'a>(
         };
     }
 
-    let candidates = group_by_balancer(inventory, eligible_droplets(inventory, wishes, configured));
+    let candidates =
+        group_by_balancer(inventory, eligible_droplets(inventory, options, configured));
     // A droplet beside a configured cluster must be chosen explicitly, or else a repeated command
     // would set up a second one.
     let may_choose_alone =
-        configured.names.is_empty() || wishes.tag.is_some() || wishes.load_balancer.is_some();
+        configured.names.is_empty() || options.tag.is_some() || options.load_balancer.is_some();
     match candidates.as_slice() {
         [only] if may_choose_alone => Ok(only.base),
         [] => Err(explain_no_candidate(inventory, configured)),
@@ -252,7 +253,7 @@ fn choose_base<'a>(
 /// unless no droplet matches it.
 fn eligible_droplets<'a>(
     inventory: &'a Inventory,
-    wishes: &Wishes,
+    options: &InitOptions,
     configured: &Configured,
 ) -> Vec<&'a Droplet> {
     let balancers = &inventory.load_balancers;
@@ -263,15 +264,15 @@ fn eligible_droplets<'a>(
         .filter(|droplet| configured.cluster_of(droplet).is_none())
         .collect();
 
-    if let Some(tag) = &wishes.tag {
+    if let Some(tag) = &options.tag {
         narrow(&mut eligible, |droplet| droplet.has_tag(tag));
     }
-    if let Some(name) = &wishes.load_balancer
+    if let Some(name) = &options.load_balancer
         && let Some(balancer) = balancers.iter().find(|balancer| is_called(balancer, name))
     {
         narrow(&mut eligible, |droplet| is_member(balancer, droplet));
     }
-    if wishes.is_without_load_balancer {
+    if options.is_without_load_balancer {
         narrow(&mut eligible, |droplet| {
             !balancers.iter().any(|balancer| is_member(balancer, droplet))
         });
@@ -360,11 +361,11 @@ fn is_called(balancer: &LoadBalancer, name: &str) -> bool {
 /// be created.
 fn find_balancer<'a>(
     inventory: &'a Inventory,
-    wishes: &Wishes,
+    options: &InitOptions,
     base: &Droplet,
 ) -> Result<Option<&'a LoadBalancer>, ProposalError> {
     let mut all = inventory.load_balancers.iter();
-    let Some(name) = &wishes.load_balancer else {
+    let Some(name) = &options.load_balancer else {
         return Ok(all.find(|balancer| is_member(balancer, base)));
     };
     let Some(balancer) = all.find(|balancer| is_called(balancer, name)) else { return Ok(None) };
@@ -424,13 +425,13 @@ fn choose_tag(
 
 fn new_balancer(
     inventory: &Inventory,
-    wishes: &Wishes,
+    options: &InitOptions,
     base: &Droplet,
     tag: &str,
 ) -> NewLoadBalancer {
     let is_taken =
         |name: &str| inventory.load_balancers.iter().any(|balancer| balancer.name == name);
-    let name = wishes.load_balancer.clone();
+    let name = options.load_balancer.clone();
     NewLoadBalancer {
         name: name.unwrap_or_else(|| unused(&resource_name(tag, "lb"), is_taken)),
         region: base.region.clone(),
@@ -438,8 +439,8 @@ fn new_balancer(
         // The load balancer has its own tag, so a droplet can leave it and keep the tag that
         // firewalls and databases trust.
         tag: format!("{SERVING}{tag}"),
-        port: wishes.port.unwrap_or(80),
-        health_path: wishes.health_path.clone().unwrap_or_else(|| "/".to_owned()),
+        port: options.port.unwrap_or(80),
+        health_path: options.health_path.clone().unwrap_or_else(|| "/".to_owned()),
         certificate_id: None,
     }
 }

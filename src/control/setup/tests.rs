@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
+use super::{Configured, InitOptions, Inventory, Proposal, ProposalError, Wanted, propose};
 use crate::model::cluster::{
     Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag,
 };
@@ -31,7 +31,7 @@ fn snapshot(id: u64, droplet: u64) -> Image {
 }
 
 fn proposal(inventory: &Inventory) -> Proposal {
-    propose(inventory, &Wishes::default(), &Configured::default()).unwrap()
+    propose(inventory, &InitOptions::default(), &Configured::default()).unwrap()
 }
 
 #[test]
@@ -69,19 +69,22 @@ fn a_droplet_of_an_autoscale_pool_is_never_the_base() {
     };
     let found = proposal(&inventory);
     assert_eq!((found.base.name.as_str(), found.others.len()), ("web-1", 0));
-    let wishes = Wishes { base: Some("pool-1".to_owned()), ..Wishes::default() };
-    let error = propose(&inventory, &wishes, &Configured::default()).unwrap_err();
+    let options = InitOptions { base: Some("pool-1".to_owned()), ..InitOptions::default() };
+    let error = propose(&inventory, &options, &Configured::default()).unwrap_err();
     assert_eq!(error, ProposalError::InPool("pool-1".to_owned()));
     let only_pool = Inventory { droplets: inventory.droplets[..1].to_vec(), ..inventory };
-    assert_eq!(propose(&only_pool, &Wishes::default(), &Configured::default()).unwrap_err(), error);
+    assert_eq!(
+        propose(&only_pool, &InitOptions::default(), &Configured::default()).unwrap_err(),
+        error
+    );
 }
 
 #[test]
 fn a_tag_that_other_droplets_have_is_not_used() {
     let droplets = vec![droplet(1, "web-1", &["eu"]), droplet(2, "web-old", &["eu", "web"])];
     let inventory = Inventory { droplets, ..Inventory::default() };
-    let wishes = Wishes { base: Some("web-1".to_owned()), ..Wishes::default() };
-    let found = propose(&inventory, &wishes, &Configured::default()).unwrap();
+    let options = InitOptions { base: Some("web-1".to_owned()), ..InitOptions::default() };
+    let found = propose(&inventory, &options, &Configured::default()).unwrap();
     assert_eq!((found.tag.as_str(), found.clone_prefix.is_empty()), ("web-2", false));
 }
 
@@ -124,8 +127,8 @@ fn clones_and_configured_clusters_are_never_the_base_of_another_one() {
     let web = || vec!["web".to_owned()];
     let configured = Configured { names: web(), tags: web(), prefixes: web() };
     let propose = |base: Option<&str>| {
-        let wishes = Wishes { base: base.map(str::to_owned), ..Wishes::default() };
-        super::propose(&inventory, &wishes, &configured)
+        let options = InitOptions { base: base.map(str::to_owned), ..InitOptions::default() };
+        super::propose(&inventory, &options, &configured)
     };
     assert!(
         matches!(propose(None), Err(ProposalError::SeveralDroplets(found)) if found.len() == 1),
@@ -146,9 +149,12 @@ fn chosen_snapshot(droplets: Vec<Droplet>, snapshots: &[(&str, i64)]) -> (String
     });
     let inventory =
         Inventory { droplets, snapshots: snapshots.collect(), at, ..Inventory::default() };
-    let wishes =
-        Wishes { base: Some("1".to_owned()), tag: Some("web".to_owned()), ..Wishes::default() };
-    match propose(&inventory, &wishes, &Configured::default()).unwrap().snapshot {
+    let options = InitOptions {
+        base: Some("1".to_owned()),
+        tag: Some("web".to_owned()),
+        ..InitOptions::default()
+    };
+    match propose(&inventory, &options, &Configured::default()).unwrap().snapshot {
         Wanted::Found(image) => (image.name, false),
         Wanted::Missing(name) => (name, true),
     }

@@ -43,5 +43,7 @@ pub use step::blockage::Blockage;
 pub(crate) use step::pace::{LoadWait, PacedStep, next_paced_step};
 pub(crate) use step::{StepAction, Waiting, next_step};
 pub(crate) use verdict::baseline::usual_errors_below;
-pub(crate) use verdict::blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
+pub(crate) use verdict::blame::{
+    RejectingErrors, ResponsesAfterRollback, find_rise, remark_on_share,
+};
 pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};

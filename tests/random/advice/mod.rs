@@ -1,7 +1,8 @@
 //! Days on which a simulated person sits at the real interface, and only does what its headline says.
 //!
 //! `story` draws what goes wrong on a day, `headline` and `figures` read the screen as a person would,
-//! `person` presses the keys, and `onlooker` visits the other tabs. These laws hold on every seed:
+//! `person` presses the keys, and `second_screen` visits the other tabs. These laws hold on every
+//! seed:
 //!
 //! 1. A line that the headline or a dialog tells to type is accepted. A named key leads to the dialog
 //!    for the named droplet. That dialog only refuses for a reason
@@ -21,9 +22,9 @@
 pub mod events;
 pub mod figures;
 pub mod headline;
-mod onlooker;
 pub mod person;
 mod purchases;
+mod second_screen;
 mod starts;
 mod story;
 

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::figures;
 use super::headline::{self, Hint};
-use super::onlooker::{Onlooker, SIZES};
+use super::second_screen::{SIZES, SecondScreen};
 use crate::random::monitor::has_operation;
 use crate::random::traffic::run::{MINUTE, Stage};
 use crate::tui::screen::Screen;
@@ -71,7 +71,7 @@ pub struct Person<'a> {
     diary: &'a mut Diary,
     pub interface: Handle,
     screen: Screen,
-    onlooker: Onlooker,
+    second_screen: SecondScreen,
     rng: Rng,
     started_at: Instant,
     logs: Option<Collector>,
@@ -90,15 +90,16 @@ impl<'a> Person<'a> {
         let clock = Arc::clone(stage.cloud.world().clock());
         let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
-        let second_screen = Screen::of_published(published.clone(), options.clone(), SIZES[0]);
-        let onlooker = Onlooker::new(second_screen, &interface, stage.cloud.world().clone(), seed);
+        let screen = Screen::of_published(published.clone(), options.clone(), SIZES[0]);
+        let second_screen =
+            SecondScreen::new(screen, &interface, stage.cloud.world().clone(), seed);
         let screen = Screen::of_published(published, options, rng.choice(SIZES).unwrap());
         Self {
             stage,
             diary,
             interface,
             screen,
-            onlooker,
+            second_screen,
             rng,
             started_at: Instant::now(),
             logs: None,
@@ -113,7 +114,7 @@ impl<'a> Person<'a> {
         self.wander().await;
         loop {
             self.look_after(GLANCE).await;
-            self.ask_onlooker();
+            self.ask_second_screen();
             if is_question(&self.diary.screen) {
                 // A change that has waited is asked about again.
                 self.confirm().await;
@@ -156,12 +157,12 @@ impl<'a> Person<'a> {
         }
     }
 
-    fn ask_onlooker(&mut self) {
+    fn ask_second_screen(&mut self) {
         let state = Arc::clone(&self.interface.state.borrow());
-        if let Some(fault) = self.onlooker.glance(state)
+        if let Some(fault) = self.second_screen.glance(state)
             && self.diary.faults.is_empty()
         {
-            self.note("the onlooker has found a fault");
+            self.note("the second screen has found a fault");
             self.diary.faults.push(fault);
         }
     }

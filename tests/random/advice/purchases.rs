@@ -7,7 +7,7 @@ use dropscale::simulator::World;
 use jiff::Timestamp;
 
 use super::headline;
-use super::onlooker::TIME_TO_KNOW;
+use super::second_screen::TIME_TO_KNOW;
 
 /// The most droplets that a load balancer lists by ID.
 const MAX_LISTED: usize = 10;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::machine::Program;
-use super::plan::{Errand, Job, Mishap, Plan};
+use super::plan::{Job, Mishap, Plan, ScheduledCommand};
 use super::truth::{Fault, SAMPLE_INTERVAL, Sequence, Truth};
 use super::words::Verb;
 use crate::driving::{self, TaskShell};
@@ -36,23 +36,23 @@ pub struct CiJob<'a> {
 impl CiJob<'_> {
     pub async fn run(&self, plan: &Plan) {
         let started_at = Instant::now();
-        for errand in &plan.errands {
-            sleep(errand.pause).await;
+        for scheduled_command in &plan.scheduled_commands {
+            sleep(scheduled_command.pause).await;
             if started_at.elapsed() > plan.last_start() {
                 return;
             }
-            Box::pin(self.run_errand(errand)).await;
+            Box::pin(self.run_scheduled_command(scheduled_command)).await;
         }
     }
 
-    async fn run_errand(&self, errand: &Errand) {
+    async fn run_scheduled_command(&self, scheduled_command: &ScheduledCommand) {
         let evaluation = self.program.controller(self.stage).evaluate().await.unwrap();
         let observation = &evaluation.observation;
         let clones = &observation.members[1..];
-        let clone = &clones[errand.clone % clones.len()].droplet;
-        let mishap = errand.mishap;
+        let clone = &clones[scheduled_command.clone % clones.len()].droplet;
+        let mishap = scheduled_command.mishap;
 
-        match errand.job {
+        match scheduled_command.job {
             Job::ScaleUp(count) => {
                 let addition = self.request(Change::Up(count), mishap);
                 self.breaking_new_clone(observation, mishap, addition).await;

@@ -105,7 +105,7 @@ fn describe_breaches(PlayedDay { plan, truth, outputs }: &PlayedDay) -> Option<S
         writeln!(text, "{law:?}: {breach}").unwrap();
     }
 
-    writeln!(text, "{:?}\n{:?}\n{:?}", plan.errands, plan.keys, truth.faults).unwrap();
+    writeln!(text, "{:?}\n{:?}\n{:?}", plan.scheduled_commands, plan.keys, truth.faults).unwrap();
     for operation in &truth.operations {
         writeln!(text, "  {operation}").unwrap();
     }

@@ -48,8 +48,8 @@ pub enum Mishap {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Errand {
-    /// The time since the end of the previous errand.
+pub struct ScheduledCommand {
+    /// The time since the end of the previous scheduled command.
     pub pause: Duration,
     pub job: Job,
     /// Chooses among the clones that exist by then.
@@ -75,7 +75,7 @@ pub struct Plan {
     pub has_queue_workers: bool,
     pub service_host: &'static str,
     pub laptop_opens_at: Duration,
-    pub errands: Vec<Errand>,
+    pub scheduled_commands: Vec<ScheduledCommand>,
     /// The earliest comes first.
     pub keys: Vec<KeyPress>,
 }
@@ -98,7 +98,7 @@ impl Plan {
             has_queue_workers: false,
             service_host: SERVER,
             laptop_opens_at: MINUTE,
-            errands: Vec::new(),
+            scheduled_commands: Vec::new(),
             keys: Vec::new(),
         }
     }
@@ -123,17 +123,17 @@ impl Plan {
             day: day.with_ramp(rises_at, 4, rise).with_ramp(falls_at, 4, -rise),
             service_host: rng.choice([SERVER, BASTION]).unwrap(),
             laptop_opens_at: Duration::from_secs(rng.u64(60..1500)),
-            errands: (0..6).map(|_| draw_errand(&mut rng)).collect(),
+            scheduled_commands: (0..6).map(|_| draw_scheduled_command(&mut rng)).collect(),
             keys: draw_keys(&mut rng),
         };
 
         plan.has_queue_workers = rng.u8(..6) == 0;
         if rng.u8(..4) == 0 {
-            plan.errands[rng.usize(..2)].job = Job::Release;
+            plan.scheduled_commands[rng.usize(..2)].job = Job::Release;
         }
         if rng.u8(..3) == 0 {
             let after = Duration::from_secs(rng.u64(5..200));
-            plan.errands[rng.usize(..3)].mishap = Some(Mishap::Kill(after));
+            plan.scheduled_commands[rng.usize(..3)].mishap = Some(Mishap::Kill(after));
         }
         plan
     }
@@ -144,7 +144,7 @@ impl Plan {
     }
 }
 
-fn draw_errand(rng: &mut Rng) -> Errand {
+fn draw_scheduled_command(rng: &mut Rng) -> ScheduledCommand {
     let jobs = [
         Job::ScaleUp(rng.usize(1..=3)),
         Job::ScaleDown,
@@ -160,7 +160,7 @@ fn draw_errand(rng: &mut Rng) -> Errand {
         2 => Some(Mishap::BrokenDroplet),
         _ => None,
     };
-    Errand {
+    ScheduledCommand {
         pause: Duration::from_secs(rng.u64(20..400)),
         job: rng.choice(jobs).unwrap(),
         clone: rng.usize(..8),

@@ -45,7 +45,7 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
 
     let mut facts = Facts::default();
     let subject = bench.world.with(|world| world.droplets().last().unwrap().id);
-    let onlooker = async {
+    let watcher = async {
         loop {
             note_waits(&service, &bench, &mut facts);
             bench.world.with(|world| {
@@ -68,7 +68,7 @@ pub async fn play(day: &Day) -> (Facts, Vec<Violation>) {
     let command = tokio::select! {
         biased;
         command = timeout(MINUTE * 120, story) => command,
-        () = onlooker => unreachable!(),
+        () = watcher => unreachable!(),
     };
     let command = command.unwrap_or_else(|_| panic!("the command has not ended: {day:?}"));
 

@@ -187,12 +187,12 @@ async fn idle_clones_neither_refuse_a_rollback_nor_ever_serve() {
         let idle = bench.start_addition_and_stop().await;
         let extremes = watch(&bench);
 
-        let onlooker = bench.time_until(|bench| {
+        let watcher = bench.time_until(|bench| {
             let bad = bench.bad_members();
             assert!(!bad.iter().any(|id| idle.contains(id)), "{context}");
             bad.is_empty()
         });
-        assert_eq!(tokio::join!(bench.roll_back(), onlooker).0, Ok(()), "{context}");
+        assert_eq!(tokio::join!(bench.roll_back(), watcher).0, Ok(()), "{context}");
         assert_eq!(bench.versions(), vec![OLD; max - 3], "{context}");
         assert!(extremes.1.load(Ordering::Relaxed) <= max, "{context}");
         assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}");
@@ -210,12 +210,12 @@ async fn with_little_room_the_clones_that_serve_are_replaced_as_soon_as_with_ple
         }
         bench.start_addition_and_stop().await;
 
-        let onlooker = async {
+        let watcher = async {
             let time = bench.time_until(|bench| bench.bad_members().is_empty()).await;
             bench.world.with(World::end_lasting_faults);
             time
         };
-        let (result, time) = tokio::join!(bench.roll_back(), onlooker);
+        let (result, time) = tokio::join!(bench.roll_back(), watcher);
         assert_eq!(result, Ok(()));
         bench.assert_nothing_is_left(&format!("{max}, {hangs}"));
         times.push(time);
@@ -238,12 +238,12 @@ async fn a_rollback_beside_ten_creations_ends_and_never_has_more_than_ten_at_onc
         service.stop(SECOND * 5).await;
         bench.configure().min = 3;
 
-        let onlooker = bench.time_until(|bench| {
+        let watcher = bench.time_until(|bench| {
             let creations = bench.clones().iter().filter(|clone| clone.status == "new").count();
             assert!(creations <= 10, "{max}: {creations}");
             bench.versions().iter().all(|version| version == OLD)
         });
-        assert_eq!(tokio::join!(bench.roll_back(), onlooker).0, Ok(()), "{max}");
+        assert_eq!(tokio::join!(bench.roll_back(), watcher).0, Ok(()), "{max}");
         bench.assert_nothing_is_left(&max.to_string());
     }
 }

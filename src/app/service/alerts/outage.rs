@@ -18,7 +18,7 @@ const LONGEST_TURN_STEPS: u32 = 3;
 
 /// The alerts that stay open while visitors see errors or slow responses. Their events disappear
 /// when autoscaling changes course or a droplet briefly recovers, although nothing is resolved.
-const ALERTS_OF_SUFFERING: [AlertKey; 3] =
+const VISITOR_ALERTS: [AlertKey; 3] =
     [NO_HELP, FAILING_CHECKS, AlertKey::of(AlertEvent::AtMaximum)];
 
 /// How long trouble must last before the diagnosis could mistake it for normal. If the diagnosis
@@ -35,12 +35,12 @@ pub(super) struct Fall {
 
 /// The errors or delays that visitors saw when the diagnosis last found them unusual.
 #[derive(Clone, Copy)]
-pub(super) struct Suffering {
+pub(super) struct VisitorImpact {
     since: Timestamp,
     harm: Harm,
 }
 
-impl Suffering {
+impl VisitorImpact {
     /// Returns true if the newest responses are still at least half as bad as the recorded harm.
     fn goes_on(self, newest: &Responses) -> bool {
         match self.harm {
@@ -74,7 +74,7 @@ impl Alerts {
         let key_of =
             |it: &Member| AlertKey { subject: Subject::Droplet(it.droplet.id), ..FAILING_CHECKS };
         let mut checked = observation.members.iter().filter(|member| member.is_in_rotation());
-        if is_explained && self.suffering.is_some() {
+        if is_explained && self.visitor_impact.is_some() {
             let longest_turn = cluster.spec.timing.metrics_step * LONGEST_TURN_STEPS;
             for member in checked {
                 // A droplet that briefly passes its check has not recovered. One that keeps failing
@@ -93,37 +93,37 @@ impl Alerts {
         }
     }
 
-    pub(super) fn follow_suffering(
+    pub(super) fn follow_visitor_impact(
         &mut self,
         current: &mut CurrentAlerts,
         evaluation: &Evaluation,
         now: Timestamp,
     ) {
         let Evaluation { observation, diagnosis, assessment, .. } = evaluation;
-        let earlier = self.suffering.take();
+        let earlier = self.visitor_impact.take();
         let newest = observation.responses.as_ref().and_then(|all| all.last());
         if let (Some(since), Some(harm)) = (diagnosis.troubled_since(), assessment.harm) {
             let since = earlier.map_or(since, |earlier| earlier.since);
-            self.suffering = Some(Suffering { since, harm });
+            self.visitor_impact = Some(VisitorImpact { since, harm });
         } else if let (Some(earlier), Some(newest)) = (earlier, newest)
             && elapsed(earlier.since, now) >= USUAL_AFTER
             && earlier.goes_on(newest)
         {
-            self.suffering = Some(earlier);
+            self.visitor_impact = Some(earlier);
         }
 
-        let Some(suffering) = self.suffering else { return };
-        if elapsed(suffering.since, now) < DAY {
-            current.lingering.extend(ALERTS_OF_SUFFERING);
+        let Some(visitor_impact) = self.visitor_impact else { return };
+        if elapsed(visitor_impact.since, now) < DAY {
+            current.lingering.extend(VISITOR_ALERTS);
             return;
         }
         for (key, alert) in &mut self.known {
-            if ALERTS_OF_SUFFERING.contains(key) && !current.alerts.contains_key(key) {
+            if VISITOR_ALERTS.contains(key) && !current.alerts.contains_key(key) {
                 alert.owes_end = false;
             }
         }
         if !diagnosis.has_harm() {
-            self.suffering = None;
+            self.visitor_impact = None;
         }
     }
 

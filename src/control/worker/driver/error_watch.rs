@@ -4,14 +4,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::control::worker::controller::Controller;
 use crate::model::cluster::{Observation, ReleaseFailure};
-use crate::model::release::{Aftermath, RejectingErrors, find_rise};
+use crate::model::release::{RejectingErrors, ResponsesAfterRollback, find_rise};
 
 /// The number of past metric samples that a rise in errors is compared with.
 const COMPARED_STEPS: u32 = 60;
 
 /// How many metric steps to wait for a sample from after the rollback. If none has arrived by then,
 /// none will.
-const AFTERMATH_STEPS: u32 = 3;
+const STEPS_AFTER_ROLLBACK: u32 = 3;
 
 impl Controller {
     /// Resolves when server errors have clearly risen, which may be never.
@@ -29,20 +29,20 @@ impl Controller {
     }
 
     /// Finds out whether the errors that rejected a version have ended with its rollback.
-    pub(crate) async fn read_aftermath(
+    pub(crate) async fn read_responses_after_rollback(
         &self,
         errors: RejectingErrors,
         observation: &Observation,
-    ) -> Aftermath {
+    ) -> ResponsesAfterRollback {
         let timing = &self.spec.timing;
         let left_at = self.cloud.clock().now();
-        let deadline = Instant::now() + timing.metrics_step * AFTERMATH_STEPS;
+        let deadline = Instant::now() + timing.metrics_step * STEPS_AFTER_ROLLBACK;
         loop {
-            let read = self.observer.read_responses(observation, AFTERMATH_STEPS).await;
-            let aftermath =
-                errors.aftermath(&read.unwrap_or_default(), left_at, timing.metrics_step);
-            if aftermath != Aftermath::Unknown || Instant::now() >= deadline {
-                return aftermath;
+            let read = self.observer.read_responses(observation, STEPS_AFTER_ROLLBACK).await;
+            let responses =
+                errors.after_rollback(&read.unwrap_or_default(), left_at, timing.metrics_step);
+            if responses != ResponsesAfterRollback::Unknown || Instant::now() >= deadline {
+                return responses;
             }
             sleep(timing.poll / 2).await;
         }

@@ -22,13 +22,13 @@ const METRICS: [Metric; 2] = [Metric::Cpu, Metric::Memory];
 /// The droplets that differ from the others.
 #[derive(Debug, Clone)]
 pub struct Outliers {
-    oddities: BTreeMap<DropletId, Oddity>,
+    kinds: BTreeMap<DropletId, OutlierKind>,
     only_busiest: BTreeSet<DropletId>,
 }
 
 /// Why a droplet stands out.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Oddity {
+pub enum OutlierKind {
     /// It has stopped sending metrics for this time, or has never sent any.
     Silent(Option<Duration>),
     /// A metric is far from the median. The fields are the metric, its value and the median.
@@ -41,7 +41,7 @@ pub enum Symptom {
     /// It fails its health check.
     Unhealthy,
     /// It differs from the others.
-    Odd(Oddity),
+    Odd(OutlierKind),
     /// It gets no requests.
     Detached,
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unhealthy => f.write_str("it fails its health check"),
-            Self::Odd(oddity) => f.write_str(&oddity.text()),
+            Self::Odd(kind) => f.write_str(&kind.text()),
             Self::Detached => f.write_str("it is not behind the load balancer"),
         }
     }
@@ -63,16 +63,16 @@ impl Outliers {
     }
 
     /// Adds the busiest droplet, unless it already stands out for another reason.
-    pub(crate) fn add_busiest(&mut self, id: DropletId, oddity: Oddity) {
-        if let Entry::Vacant(entry) = self.oddities.entry(id) {
-            entry.insert(oddity);
+    pub(crate) fn add_busiest(&mut self, id: DropletId, kind: OutlierKind) {
+        if let Entry::Vacant(entry) = self.kinds.entry(id) {
+            entry.insert(kind);
             self.only_busiest.insert(id);
         }
     }
 
     /// Returns true if a droplet stands out by more than being the busiest one.
     pub(crate) fn is_extreme(&self, id: DropletId) -> bool {
-        self.oddities.contains_key(&id) && !self.only_busiest.contains(&id)
+        self.kinds.contains_key(&id) && !self.only_busiest.contains(&id)
     }
 
     /// Finds the outliers. A droplet that has never sent metrics counts as silent since
@@ -87,26 +87,26 @@ impl Outliers {
         let usual: Vec<Usual> =
             METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
 
-        let mut oddities = BTreeMap::new();
+        let mut kinds = BTreeMap::new();
         // The first samples of a droplet that is starting mean nothing.
         for member in members.iter().filter(|member| member.serves()) {
             let is_polled = member.is_sampled && member.metrics_fetched_at.is_some();
             let silent_since = member.last_sample.unwrap_or_else(|| started_at(member));
             if is_polled && elapsed(silent_since, at) > stale_after {
                 let silence = member.last_sample.map(|last| elapsed(last, at));
-                oddities.insert(member.droplet.id, Oddity::Silent(silence));
-            } else if let Some(oddity) =
+                kinds.insert(member.droplet.id, OutlierKind::Silent(silence));
+            } else if let Some(kind) =
                 usual.iter().find_map(|usual| usual.compare(member, is_settled(member)))
             {
-                oddities.insert(member.droplet.id, oddity);
+                kinds.insert(member.droplet.id, kind);
             }
         }
-        Self { oddities, only_busiest: BTreeSet::new() }
+        Self { kinds, only_busiest: BTreeSet::new() }
     }
 
     /// Returns why this droplet stands out, if it does.
-    pub fn find(&self, member: &Member) -> Option<Oddity> {
-        self.oddities.get(&member.droplet.id).copied()
+    pub fn find(&self, member: &Member) -> Option<OutlierKind> {
+        self.kinds.get(&member.droplet.id).copied()
     }
 
     /// Returns the worst that is known about a droplet.
@@ -134,7 +134,7 @@ impl Outliers {
     pub(crate) fn rank(&self, member: &Member) -> u8 {
         match self.symptom(member) {
             Some(Symptom::Unhealthy) => 0,
-            Some(Symptom::Odd(Oddity::Far(_, value, median))) if value > median => 1,
+            Some(Symptom::Odd(OutlierKind::Far(_, value, median))) if value > median => 1,
             Some(Symptom::Odd(_)) => 2,
             Some(Symptom::Detached) => 3,
             None => 4,
@@ -164,15 +164,15 @@ impl Usual {
         Some(Self { metric, median: middle, distance })
     }
 
-    fn compare(&self, member: &Member, is_settled: bool) -> Option<Oddity> {
+    fn compare(&self, member: &Member, is_settled: bool) -> Option<OutlierKind> {
         let value = member.readings.get(&self.metric)?.value;
         let is_far =
             (value - self.median).abs() > self.distance && (is_settled || value > self.median);
-        is_far.then_some(Oddity::Far(self.metric, value, self.median))
+        is_far.then_some(OutlierKind::Far(self.metric, value, self.median))
     }
 }
 
-impl Oddity {
+impl OutlierKind {
     /// Describes it in a few words.
     pub fn text(self) -> String {
         match self {
@@ -213,7 +213,7 @@ mod tests {
 
     fn odd(members: &[Member]) -> Vec<Option<String>> {
         let outliers = Outliers::new(members, Timestamp::UNIX_EPOCH, STALE_AFTER);
-        members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect()
+        members.iter().map(|member| outliers.find(member).map(OutlierKind::text)).collect()
     }
 
     #[test]
@@ -254,7 +254,7 @@ mod tests {
         members[2].metrics_fetched_at = None;
         let outliers = Outliers::new(&members, Timestamp::from_second(780).unwrap(), STALE_AFTER);
         let found: Vec<_> =
-            members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect();
+            members.iter().map(|member| outliers.find(member).map(OutlierKind::text)).collect();
         assert_eq!(
             found,
             [Some("no metrics for 13m".to_owned()), Some("no metrics".to_owned()), None]

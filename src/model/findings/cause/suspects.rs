@@ -131,10 +131,10 @@ fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
 
 /// Returns the clones whose addition raised the errors, if they send less than older droplets.
 fn harmful_addition<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
-    let backfire = signs.diagnosis.visitors.backfire?;
+    let errors_after_scale_up = signs.diagnosis.visitors.errors_after_scale_up?;
     let mut oldest_first = signs.droplets.clone();
     oldest_first.sort_unstable_by_key(|it| (it.droplet.created_at, it.droplet.id));
-    let (older, added) = oldest_first.split_at_checked(backfire.from)?;
+    let (older, added) = oldest_first.split_at_checked(errors_after_scale_up.from)?;
 
     let least = older.iter().filter_map(|member| traffic(signs, member)).reduce(f64::min);
     let sends_less = |member: &Member| is_below(traffic(signs, member), REDUCED_TRAFFIC, least);

@@ -5,7 +5,7 @@ use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy};
 use crate::model::findings::CauseKind;
 use crate::model::policy::evidence::diagnosis::{
-    Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, TroubleSign, VisitorTrial,
+    Basis, ErrorsAfterScaleUp, Halt, Limit, Plateau, RecentTrouble, TroubleSign, VisitorTrial,
 };
 use crate::model::policy::first_fitting;
 use crate::util::amount::plural;
@@ -136,18 +136,19 @@ impl LoadText<'_> {
     }
 
     pub(super) fn describe_bottleneck(&self) -> Option<Description> {
-        let (evidence, effect) = match self.diagnosis.visitors.backfire {
-            Some(backfire)
-                if backfire.undone_at.is_some() || self.diagnosis.visitors.plateau.is_none() =>
+        let (evidence, effect) = match self.diagnosis.visitors.errors_after_scale_up {
+            Some(errors_after_scale_up)
+                if errors_after_scale_up.undone_at.is_some()
+                    || self.diagnosis.visitors.plateau.is_none() =>
             {
-                let effect = match backfire.undone_at {
+                let effect = match errors_after_scale_up.undone_at {
                     Some(_) => "Autoscaling takes that addition back, unless the load needs it.",
                     None if !self.decision.reason.exceptions().is_empty() => {
                         "Autoscaling removes the clone that may cause them."
                     }
                     None => "Autoscaling only removes droplets again once the traffic falls.",
                 };
-                (describe_backfire(backfire), effect)
+                (describe_errors_after_scale_up(errors_after_scale_up), effect)
             }
             // The notice about the likely cause already gives the numbers of the plateau.
             _ if self.cause == Some(CauseKind::Bottleneck) => {
@@ -216,7 +217,7 @@ impl LoadText<'_> {
 
         let harm = visitors.harm.as_ref()?;
 
-        if visitors.backfire.is_some() {
+        if visitors.errors_after_scale_up.is_some() {
             return Some(": more of them made it worse");
         }
         let is_told = self.cause == Some(CauseKind::Bottleneck);
@@ -249,8 +250,8 @@ fn describe_errors(harm: &RecentTrouble) -> String {
     format!("{:.0}% of the requests {outcome}", harm.error_share * 100.0)
 }
 
-fn describe_backfire(
-    Backfire { from, to, error_share_before, error_share, .. }: Backfire,
+fn describe_errors_after_scale_up(
+    ErrorsAfterScaleUp { from, to, error_share_before, error_share, .. }: ErrorsAfterScaleUp,
 ) -> String {
     format!(
         "errors rose from {:.0}% to {:.0}% as the cluster grew from {from} to {to}",

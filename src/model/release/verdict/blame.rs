@@ -42,7 +42,7 @@ pub(crate) struct RejectingErrors {
 
 /// What the responses say since the droplets of a rejected version have left.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Aftermath {
+pub(crate) enum ResponsesAfterRollback {
     /// There is no sample of that time yet.
     Unknown,
     Ended,
@@ -65,19 +65,24 @@ impl RejectingErrors {
 
     /// Tells whether the errors have outlasted the version, which no longer served at `left_at`. A
     /// sample covers the step before its time.
-    pub fn aftermath(self, samples: &[Responses], left_at: Timestamp, step: Duration) -> Aftermath {
-        let Some(newest) = samples.last() else { return Aftermath::Unknown };
+    pub fn after_rollback(
+        self,
+        samples: &[Responses],
+        left_at: Timestamp,
+        step: Duration,
+    ) -> ResponsesAfterRollback {
+        let Some(newest) = samples.last() else { return ResponsesAfterRollback::Unknown };
         if newest.error_share() < self.before.midpoint(self.since) {
-            Aftermath::Ended
+            ResponsesAfterRollback::Ended
         } else if newest.at - step >= left_at {
-            Aftermath::Lasting(newest.error_share())
+            ResponsesAfterRollback::Lasting(newest.error_share())
         } else {
-            Aftermath::Unknown
+            ResponsesAfterRollback::Unknown
         }
     }
 }
 
-impl Aftermath {
+impl ResponsesAfterRollback {
     /// Returns a further sentence for the end of a release. Empty unless the errors last.
     pub fn remark(self) -> String {
         let Self::Lasting(share) = self else { return String::new() };

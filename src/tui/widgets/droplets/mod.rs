@@ -28,7 +28,7 @@ use crate::control::worker::ClusterState;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
-    Absence, Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, Stage, elapsed,
+    Absence, Busy, Member, Metric, Observation, OutlierKind, Outliers, Role, Scope, Stage, elapsed,
     quantile,
 };
 use crate::model::findings::FindingKind;
@@ -175,7 +175,7 @@ impl<'a> DropletTable<'a> {
             self.draw_column(frame, title, rows, column);
         }
         if self.has_usual_columns() {
-            self.draw_oddities(frame, rows, &layout.split(header));
+            self.draw_outliers(frame, rows, &layout.split(header));
         }
 
         if let Some((row, _)) =
@@ -187,7 +187,7 @@ impl<'a> DropletTable<'a> {
     }
 
     /// Writes an outlier's note over the end of its row, because a column would be mostly empty.
-    fn draw_oddities(&self, frame: &mut Frame, rows: &[(Rect, &Member)], columns: &[Rect]) {
+    fn draw_outliers(&self, frame: &mut Frame, rows: &[(Rect, &Member)], columns: &[Rect]) {
         let style = Style::reset().patch(self.context.theme().warning);
         for (row, member) in rows {
             let stands_out =
@@ -218,7 +218,7 @@ impl<'a> DropletTable<'a> {
         has_suspects
             && matches!(
                 self.outliers.find(member),
-                Some(Oddity::Far(Metric::Cpu | Metric::Load, ..))
+                Some(OutlierKind::Far(Metric::Cpu | Metric::Load, ..))
             )
     }
 
@@ -424,12 +424,12 @@ impl<'a> DropletTable<'a> {
         }
         match self.outliers.find(member) {
             // The row has a newer value than the mean that was compared, so that is left out.
-            Some(Oddity::Far(metric, mean, median)) => {
+            Some(OutlierKind::Far(metric, mean, median)) => {
                 let side = if mean > median { "high" } else { "low" };
                 let others = self.median_of_others(member, metric).unwrap_or(median);
                 format!("{} {side}, others {}", metric.title(), metric.format(others))
             }
-            Some(oddity) => oddity.text(),
+            Some(kind) => kind.text(),
             None => String::new(),
         }
     }

@@ -326,13 +326,13 @@ impl<'a> Stage<'a> {
             let operation = Box::pin(controller.request(change)).await;
             self.note(format!("detach: {:?}", operation.map(|it| it.outcome)));
         };
-        let onlooker = self.wait_until(|world| {
+        let watcher = self.wait_until(|world| {
             if is_listed(victim, world) {
                 self.note_wait(world);
             }
             !is_listed(victim, world)
         });
-        tokio::join!(person, onlooker);
+        tokio::join!(person, watcher);
         Answer::Detach(victim)
     }
 

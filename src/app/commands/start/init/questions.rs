@@ -11,7 +11,8 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::control::setup::{
-    Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
+    Candidate, Ceiling, Configured, InitOptions, Inventory, Proposal, ProposalError, Wanted,
+    propose,
 };
 use crate::model::cluster::{Image, advise};
 use crate::model::policy::Policy;
@@ -47,7 +48,7 @@ fn load_cluster(variables: &Environment, path: &Path) -> Result<Option<ClusterCo
 
 pub struct Choices {
     args: InitArgs,
-    wishes: Wishes,
+    options: InitOptions,
     max: Option<usize>,
     pub env_file: Option<Environment>,
     /// The cluster that the `.env` file configures.
@@ -66,7 +67,7 @@ impl Choices {
         let spec = from_env.as_ref().map(|cluster| &cluster.spec);
         let flag_or =
             |flag: &Option<String>, value: Option<&String>| flag.as_ref().or(value).cloned();
-        let wishes = Wishes {
+        let options = InitOptions {
             name: global.flags.cluster.clone(),
             base: flag_or(&args.droplet, spec.map(|spec| &spec.base_droplet)),
             tag: flag_or(&args.tag, spec.map(|spec| &spec.tag)),
@@ -82,7 +83,7 @@ impl Choices {
             Some(max) => Some(usize::from(max)),
             None => from_env.as_ref().map(|cluster| cluster.policy.max),
         };
-        Ok(Self { args: args.clone(), wishes, max, env_file, from_env })
+        Ok(Self { args: args.clone(), options, max, env_file, from_env })
     }
 
     fn read_env_file(args: &InitArgs) -> Result<Option<Environment>, Failure> {
@@ -100,11 +101,12 @@ impl Choices {
     ) -> Result<Option<Proposal>, Failure> {
         self.check_env_file(inventory)?;
 
-        let mut proposal = propose(inventory, &self.wishes, configured);
+        let mut proposal = propose(inventory, &self.options, configured);
         if let Err(ProposalError::SeveralDroplets(candidates)) = &proposal {
             if self.can_ask(console) {
                 let base = Some(ask_droplet(candidates, console)?);
-                proposal = propose(inventory, &Wishes { base, ..self.wishes.clone() }, configured);
+                proposal =
+                    propose(inventory, &InitOptions { base, ..self.options.clone() }, configured);
             } else if !configured.names.is_empty() {
                 // A script that runs `init` again has not asked for another cluster.
                 return Ok(None);
@@ -151,7 +153,7 @@ impl Choices {
     pub fn ask_port(&self, proposal: &mut Proposal, console: Console) -> Result<(), Failure> {
         if let Wanted::Missing(new) = &mut proposal.load_balancer
             && proposal.needs_load_balancer
-            && self.wishes.port.is_none()
+            && self.options.port.is_none()
             && self.can_ask(console)
         {
             console.note("A new load balancer will send HTTP requests to your droplets.");

@@ -1,7 +1,7 @@
 //! Which droplets differ from the others. Behind a load balancer all get the same share of the
 //! requests, so even two can be compared.
 
-use crate::model::cluster::{Member, Metric, Observation, Oddity, Outliers, elapsed};
+use crate::model::cluster::{Member, Metric, Observation, OutlierKind, Outliers, elapsed};
 use crate::model::policy::Policy;
 use crate::model::policy::evidence::diagnosis::LoadDiagnosis;
 use crate::model::policy::evidence::uneven::UnevenLoad;
@@ -30,7 +30,7 @@ impl Outliers {
         {
             outliers.add_busiest(
                 busiest.id,
-                Oddity::Far(Metric::Cpu, busiest.percent, uneven.others_percent),
+                OutlierKind::Far(Metric::Cpu, busiest.percent, uneven.others_percent),
             );
         }
         outliers
@@ -43,7 +43,7 @@ impl Outliers {
         {
             self.add_busiest(
                 busiest.id,
-                Oddity::Far(busiest.metric, busiest.value, busiest.others_value),
+                OutlierKind::Far(busiest.metric, busiest.value, busiest.others_value),
             );
         }
         self

@@ -123,7 +123,7 @@ impl LoadDiagnosis {
             return addition;
         }
         if allowed <= current
-            && let Some(droplets) = self.count_without_backfire(rules, current)
+            && let Some(droplets) = self.count_to_end_errors(rules, current)
         {
             return Some(Adjustment { droplets, basis: Basis::Bottleneck });
         }
@@ -207,8 +207,8 @@ impl LoadDiagnosis {
     }
 
     /// Returns the count without the clones that seem to cause errors, as far as the load allows.
-    fn count_without_backfire(&self, rules: &[Rule], current: usize) -> Option<usize> {
-        let fewest = self.visitors.backfire?.undone_at?.max(self.min_droplets);
+    fn count_to_end_errors(&self, rules: &[Rule], current: usize) -> Option<usize> {
+        let fewest = self.visitors.errors_after_scale_up?.undone_at?.max(self.min_droplets);
         let needs =
             rules.iter().filter(|it| !stepwise::applies_to(it.metric)).filter_map(|it| it.need);
         let droplets = needs.map(|need| need.plain_count()).fold(fewest, usize::max);
@@ -232,8 +232,10 @@ impl LoadDiagnosis {
         match basis {
             Basis::Harm => {
                 self.visitors.harm.as_ref()?.hold_ends_at?;
-                match self.visitors.backfire {
-                    Some(backfire) if backfire.has_traffic_fallen => Some(backfire.from),
+                match self.visitors.errors_after_scale_up {
+                    Some(errors_after_scale_up) if errors_after_scale_up.has_traffic_fallen => {
+                        Some(errors_after_scale_up.from)
+                    }
                     _ => Some(current),
                 }
             }

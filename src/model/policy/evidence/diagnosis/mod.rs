@@ -59,9 +59,9 @@ pub(crate) use spread::{Burden, Busiest, Spread, Uneven, cap_load_averages};
 use steady::Steady;
 use visitors::Visitors;
 pub(crate) use visitors::{
-    Backfire, BeyondMaximum, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, NOISE, Plateau,
-    RESPONSE_STEPS, RecentTrouble, TroubleSign, VisitorTrial, fails_more_than_on_good_days,
-    is_far_slower, is_mostly_served, known_good_load,
+    BeyondMaximum, CLEARLY_MORE, ErrorsAfterScaleUp, HARMLESS_ERROR_SHARE, Halt, Limit, NOISE,
+    Plateau, RESPONSE_STEPS, RecentTrouble, TroubleSign, VisitorTrial,
+    fails_more_than_on_good_days, is_far_slower, is_mostly_served, known_good_load,
 };
 
 use crate::model::cluster::{
@@ -282,7 +282,7 @@ impl LoadDiagnosis {
 
     /// Returns true if requests fail although droplets were added, or since then.
     fn has_bottleneck(&self) -> bool {
-        self.visitors.backfire.is_some() || self.visitors.plateau.is_some()
+        self.visitors.errors_after_scale_up.is_some() || self.visitors.plateau.is_some()
     }
 
     /// Returns true if requests keep failing or a target stays missed, and the last clone did not help.

@@ -60,7 +60,7 @@ pub(super) fn earlier_plateau(
 
 /// Errors have jumped as droplets joined, and are still there.
 #[derive(Debug, Clone, Copy)]
-pub struct Backfire {
+pub struct ErrorsAfterScaleUp {
     pub from: usize,
     pub to: usize,
     pub error_share_before: f64,
@@ -71,7 +71,7 @@ pub struct Backfire {
     pub has_traffic_fallen: bool,
 }
 
-impl Backfire {
+impl ErrorsAfterScaleUp {
     pub(super) fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
         let newest = timeline.newest().filter(|step| step.is_failing())?;
         let present = timeline.present_droplets();

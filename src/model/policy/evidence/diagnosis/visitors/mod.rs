@@ -44,7 +44,7 @@ mod unanswered;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-pub(crate) use bottleneck::{Backfire, Plateau};
+pub(crate) use bottleneck::{ErrorsAfterScaleUp, Plateau};
 use jiff::Timestamp;
 pub(crate) use limit::Limit;
 pub(super) use overload::Overload;
@@ -93,7 +93,7 @@ pub struct Visitors {
     pub overload: Option<Overload>,
     pub trial: Option<VisitorTrial>,
     pub plateau: Option<Plateau>,
-    pub backfire: Option<Backfire>,
+    pub errors_after_scale_up: Option<ErrorsAfterScaleUp>,
     pub beyond_maximum: Option<BeyondMaximum>,
     /// Whether the responses would show a droplet that fails its requests, and do not.
     pub show_no_broken_droplet: bool,
@@ -174,7 +174,7 @@ impl Visitors {
         let trouble_with_proof = trouble.filter(|it| !unanswered::is_only_evidence(it, &timeline));
         if let Some(trouble) = trouble_with_proof {
             visitors.plateau = Plateau::find(trouble, &timeline);
-            visitors.backfire = Backfire::find(trouble, &timeline);
+            visitors.errors_after_scale_up = ErrorsAfterScaleUp::find(trouble, &timeline);
             visitors.has_probe_failed =
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
@@ -186,7 +186,7 @@ impl Visitors {
         }
 
         if let Some(trouble) = trouble_with_proof
-            && visitors.backfire.is_none_or(|it| it.undone_at.is_none())
+            && visitors.errors_after_scale_up.is_none_or(|it| it.undone_at.is_none())
         {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
             // Clones that are overrun at once never serve, so a removal may never be taken back.
@@ -198,7 +198,7 @@ impl Visitors {
             }
             // New clones have raised the errors, and a trial was taken back, so the next one waits.
             if matches!(visitors.trial, Some(VisitorTrial::Due { .. }))
-                && visitors.backfire.is_some()
+                && visitors.errors_after_scale_up.is_some()
                 && bottleneck::was_trial_taken_back(trouble, &timeline)
             {
                 visitors.trial = None;

@@ -73,7 +73,7 @@ impl Recording {
     }
 }
 
-pub struct Onlooker {
+pub struct SecondScreen {
     screen: Screen,
     world: SharedWorld,
     rng: Rng,
@@ -83,7 +83,7 @@ pub struct Onlooker {
     purchases: Purchases,
 }
 
-impl Onlooker {
+impl SecondScreen {
     pub fn new(screen: Screen, interface: &Handle, world: SharedWorld, seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let glances = rng.usize(..TABS.len() * SIZES.len());
@@ -208,22 +208,22 @@ fn a_screen_that_hides_an_outage_is_found() {
         let options = Options { clock: Arc::clone(world.clock()), ..fixtures::options() };
         let published = AppState::clone(&interface.state.borrow());
         let screen = Screen::of_published(published, options, SIZES[0]);
-        let mut onlooker = Onlooker::new(screen, &interface, world.clone(), 0);
+        let mut second_screen = SecondScreen::new(screen, &interface, world.clone(), 0);
         for _ in 0..13 {
             sleep(MINUTE).await;
             let state = Arc::clone(&interface.state.borrow());
-            assert_eq!(onlooker.glance(state), None);
+            assert_eq!(second_screen.glance(state), None);
         }
 
-        onlooker.press(KeyCode::Char('i'));
-        onlooker.press(KeyCode::Char('e'));
-        onlooker.screen.resize(200, 60);
-        onlooker.screen.expect("│ ✗ Errors started");
+        second_screen.press(KeyCode::Char('i'));
+        second_screen.press(KeyCode::Char('e'));
+        second_screen.screen.resize(200, 60);
+        second_screen.screen.expect("│ ✗ Errors started");
 
         let now = world.clock().now();
         let earlier = (now - MINUTE * 8).strftime("%T");
         for first_row in ["● Healthy".to_owned(), format!("{earlier}  3 droplets")] {
-            faults.push(onlooker.find_fault(&format!("web\n {first_row}\n\n\nkeys"), now));
+            faults.push(second_screen.find_fault(&format!("web\n {first_row}\n\n\nkeys"), now));
         }
         pending::<()>().await;
     });
