@@ -14,7 +14,7 @@ if [ -f /etc/debian_version ]; then
   fi
   compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || .ci/apt-install postgresql
 
-  # For tests/multiplexers/run.
+  # For tests/scripts/multiplexers/run.
   hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect
   # A faster allocator, for the tests in virtual time.
   dpkg-query -s libjemalloc2 2> /dev/null | grep '^Status: .* installed$' > /dev/null || .ci/apt-install libjemalloc2
@@ -22,7 +22,7 @@ if [ -f /etc/debian_version ]; then
   hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
 
-# tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.
+# tests/scripts/servers/run needs root and several servers, which a contributor's own account should not get unasked.
 # In CI on Linux it always runs, and fails if it cannot.
 wants_test_of_servers() {
   if [ -n "${CI:-}" ]; then

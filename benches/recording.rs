@@ -1,16 +1,15 @@
 //! Measures the size of a recording with `record = true`, and the time to open and scroll it:
 //! `cargo bench --bench recording`.
 
-#[path = "../tests/recording/cluster.rs"]
+#[path = "../tests/support/recorded_cluster.rs"]
 #[expect(dead_code, clippy::unwrap_used, reason = "it belongs to the tests")]
-mod cluster;
+mod recorded_cluster;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use crossterm::event::{Event, KeyCode};
 use dropscale::app::commands::parse_palette;
 use dropscale::control::recording::{
@@ -23,6 +22,7 @@ use dropscale::tui::{App, RecordedPast};
 use dropscale::worker::PastMetrics;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
+use recorded_cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 
 const START: i64 = 490_000 * HOUR_S;
 const NIGHT_HOURS: i64 = 8;

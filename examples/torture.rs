@@ -5,19 +5,17 @@
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
-#[path = "../tests/driving.rs"]
-#[expect(dead_code, reason = "the actors only need some of the commands")]
-mod driving;
-#[path = "../tests/random"]
-mod random {
+#[path = "../tests/support"]
+mod support {
+    pub mod actors;
+    #[expect(dead_code, reason = "the actors only need some of the commands")]
+    pub mod driving;
     #[expect(dead_code, reason = "only another suite knows when data is missing")]
     pub mod promises;
+    pub mod request_log;
+    #[expect(dead_code, reason = "the actors have their own clouds and nonces")]
+    pub mod simulated_account;
 }
-#[path = "../tests/random/actors/run/mod.rs"]
-mod run;
-#[path = "../tests/simulation.rs"]
-#[expect(dead_code, reason = "the actors have their own clouds and nonces")]
-mod simulation;
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
@@ -26,7 +24,7 @@ use std::thread;
 use std::time::Instant;
 
 use clap::Parser;
-use run::Tally;
+use support::actors::{self, Tally};
 
 /// How often the progress is printed, in seeds.
 const TOLD_EVERY: u64 = 10_000;
@@ -57,7 +55,7 @@ struct Arguments {
 fn main() -> ExitCode {
     let mut arguments = Arguments::parse();
     if arguments.late {
-        arguments.from = run::LATE_SEEDS;
+        arguments.from = actors::LATE_SEEDS;
     }
     match arguments.seed {
         Some(seed) => one(seed),
@@ -66,8 +64,8 @@ fn main() -> ExitCode {
 }
 
 fn one(seed: u64) -> ExitCode {
-    println!("{}", run::describe(seed));
-    match run::start(seed, true) {
+    println!("{}", actors::describe(seed));
+    match actors::start(seed, true) {
         Ok(tally) => {
             println!("{tally:#?}");
             ExitCode::SUCCESS
@@ -90,7 +88,7 @@ fn many(arguments: &Arguments) -> ExitCode {
             if number >= arguments.seeds {
                 return sum;
             }
-            match run::start(arguments.from + number * arguments.step, false) {
+            match actors::start(arguments.from + number * arguments.step, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(found) if broken.fetch_add(1, Ordering::Relaxed) < arguments.show => {
                     println!("{found}\n");

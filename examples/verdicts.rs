@@ -6,13 +6,16 @@
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
-#[path = "../tests/release/cases.rs"]
-mod cases;
-#[path = "../tests/driving.rs"]
-#[expect(dead_code, reason = "the cases only release")]
-mod driving;
+#[path = "../tests/support"]
+mod support {
+    #[expect(dead_code, reason = "the cases only release")]
+    pub mod driving;
+    pub mod release_cases;
+}
 
 use std::thread;
+
+use support::release_cases as cases;
 
 const DROPLETS: [u32; 5] = [2, 3, 4, 10, 20];
 const QUIET: &str = "Rejected, of QuietAndBroken";

@@ -1,4 +1,4 @@
-//! The intended differences, as `tests/compare/accepted.txt` lists them.
+//! The intended differences, as `tests/scripts/compare/accepted.txt` lists them.
 
 use crate::Result;
 
@@ -93,7 +93,8 @@ mod tests {
     #[test]
     fn every_accepted_difference_names_a_case() {
         let cases = crate::case::load_all().unwrap();
-        let accepted = Accepted::parse(include_str!("../../tests/compare/accepted.txt")).unwrap();
+        let accepted =
+            Accepted::parse(include_str!("../../tests/scripts/compare/accepted.txt")).unwrap();
         for entry in accepted.entries {
             assert!(cases.iter().any(|case| case.line == entry.case), "{}", entry.case);
         }

@@ -1,4 +1,4 @@
-//! Reads the cases in `tests/compare`. Each is a line: `GIVEN; GIVEN $ STEP $ STEP`.
+//! Reads the cases in `tests/scripts/compare`. Each is a line: `GIVEN; GIVEN $ STEP $ STEP`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -47,7 +47,7 @@ impl Case {
 }
 
 pub fn load_all() -> Result<Vec<Case>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compare");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts/compare");
     let named = NamedSituations::parse(&text::read(&folder.join("situations.txt"))?)?;
 
     let mut cases = Vec::new();

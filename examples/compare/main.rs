@@ -1,5 +1,6 @@
 //! Runs two binaries of dropscale through the same cases, and reports what they do differently.
-//! `.ci/nightly compare` builds them and starts this. `tests/compare/README.md` explains the cases.
+//! `.ci/nightly compare` builds them and starts this. `tests/scripts/compare/README.md` explains
+//! the cases.
 //!
 //! `case` reads the cases, with what they are given in `situation` and what they do in `step`.
 //! `account` serves the simulated account, and `run` takes a binary through the steps, some of them

@@ -110,7 +110,10 @@ impl<'a> Run<'a> {
             .env_clear()
             .envs(&self.situation.variables)
             .env("HOME", self.home.path())
-            .env("PATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/offline:/usr/bin:/bin"))
+            .env(
+                "PATH",
+                concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/offline:/usr/bin:/bin"),
+            )
             .env("DIGITALOCEAN_API_URL", &self.account.url)
             .current_dir(self.home.path())
             .stdin(Stdio::null())

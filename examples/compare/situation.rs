@@ -46,7 +46,7 @@ pub enum Change {
 }
 
 impl Situation {
-    /// Adds one of the givens that `tests/compare/README.md` lists.
+    /// Adds one of the givens that `tests/scripts/compare/README.md` lists.
     pub fn add(&mut self, given: &str) -> Result<()> {
         let (kind, rest) = text::split_word(given);
         let (name, value) = text::split_word(rest);

@@ -1,4 +1,5 @@
-//! One step of a case: a command, or one of the `@` words that `tests/compare/README.md` lists.
+//! One step of a case: a command, or one of the `@` words that `tests/scripts/compare/README.md`
+//! lists.
 
 use jiff::SignedDuration;
 

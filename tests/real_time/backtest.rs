@@ -6,8 +6,8 @@ use dropscale::simulator::Scenario;
 use serde_json::Value;
 
 use crate::launcher;
-use crate::sample::{sample, small_or_full};
 use crate::simulated_api::Api;
+use crate::support::sample::{sample, small_or_full};
 
 fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, String) {
     let mut command = launcher::dropscale(home);

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::cloud::server::Server;
-use crate::release::site::Site;
+use crate::deploy::site::Site;
 use crate::rewritten_api::{extended, items};
 use crate::simulated_api::Api;
 use crate::tui::terminal::pty::Pty;

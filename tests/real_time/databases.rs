@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use crate::cloud::server::{Server, ok, with_headers};
 use crate::commands::program;
 use crate::rewritten_api::{forward, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
+use crate::support::sample::sample;
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
 

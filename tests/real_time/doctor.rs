@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::launcher;
-use crate::sample::sample;
 use crate::simulated_api::{Api, ManualClock};
+use crate::support::sample::sample;
 
 const SOUND: &str = "max = 4\ntarget.cpu = 60";
 

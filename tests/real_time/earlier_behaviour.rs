@@ -6,9 +6,9 @@ use std::hash::Hasher;
 use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::json;
 
+use crate::deploy::site::Site;
 use crate::launcher;
-use crate::release::site::Site;
-use crate::sample::sample;
+use crate::support::sample::sample;
 
 #[test]
 fn a_pause_whose_write_is_not_authorized_exits_with_4() {
@@ -38,12 +38,13 @@ fn add_final_logs(site: &Site, account: Option<&str>) {
     cluster.write(format!("{} web", site.api.url).as_bytes());
     let name = format!("recording/v1/499562-{:016x}-0000000000000000-run.jsonl", cluster.finish());
     let logs = include_str!(
-        "../released/1e8ab29/state/recording/v1/\
+        "../fixtures/versions/1e8ab29/state/recording/v1/\
          499562-e8ae1c289de888c1-0000000000000000-e709c3c1e52c1658.jsonl"
     );
     fs::write(state.join(name), logs).unwrap();
 
-    let line = include_str!("../released/1e8ab29/state/journal.jsonl").lines().last().unwrap();
+    let line =
+        include_str!("../fixtures/versions/1e8ab29/state/journal.jsonl").lines().last().unwrap();
     let mut record: serde_json::Value = serde_json::from_str(line).unwrap();
     record["account"] = json!(account);
     fs::write(state.join("journal.jsonl"), format!("{record}\n")).unwrap();

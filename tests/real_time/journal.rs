@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::common::files_in;
 use crate::launcher;
 use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
+use crate::support::common::files_in;
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
 
@@ -313,7 +313,8 @@ fn only_its_own_team_gets_the_log_lines_that_1e8ab29_has_kept() {
             }
         }
     });
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/1e8ab29/state");
+    let released =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/versions/1e8ab29/state");
     let recording = desk.state().join("dropscale/recording/v1");
     fs::create_dir_all(&recording).unwrap();
     fs::copy(released.join("journal.jsonl"), desk.journal()).unwrap();

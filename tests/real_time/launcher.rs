@@ -45,8 +45,11 @@ fn launch(binary: &OsStr, home: &Path) -> Command {
     static HANGUPS: Once = Once::new();
     HANGUPS.call_once(let_children_receive_hangups);
 
-    let path =
-        format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
+    let path = format!(
+        "{}/tests/scripts/offline:{}",
+        env!("CARGO_MANIFEST_DIR"),
+        std::env::var("PATH").unwrap()
+    );
     let mut command = Command::new(binary);
     command.env_clear().env("HOME", home).env("PATH", path);
     command

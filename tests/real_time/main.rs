@@ -18,28 +18,22 @@ mod backtest;
 mod certificates;
 mod cloud;
 mod commands;
-#[path = "../common.rs"]
-mod common;
+mod compatibility;
 mod databases;
+mod deploy;
 mod doctor;
 mod earlier_behaviour;
 mod guide;
-mod jobs;
 mod journal;
 mod kill;
 mod launcher;
 mod passthrough;
 mod poll;
 mod proxy;
-mod release;
-mod released;
+mod queue_workers;
 mod remote_api;
-#[path = "../random/actors/run/recording.rs"]
-mod request_log;
 mod reserved_port;
 mod rewritten_api;
-#[path = "../sample.rs"]
-mod sample;
 mod servers;
 mod service;
 mod simulated_api;
@@ -47,3 +41,11 @@ mod simulator;
 mod token;
 mod token_expiry;
 mod tui;
+
+/// The parts of `support` that these tests need. Leaving out the others saves build time.
+#[path = "../support"]
+mod support {
+    pub mod common;
+    pub mod request_log;
+    pub mod sample;
+}

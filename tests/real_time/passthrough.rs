@@ -4,11 +4,11 @@ use dropscale::simulator::Flaw;
 use serde_json::json;
 
 use crate::cloud::server::Server;
-use crate::common::NAMES;
-use crate::release::site::{Site, TIMING};
+use crate::deploy::site::{Site, TIMING};
 use crate::rewritten_api::{items, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::scenario;
+use crate::support::common::NAMES;
+use crate::support::sample::sample;
 
 const WARNING: &str = "passes TLS through, so scaling by requests leaves out those requests";
 

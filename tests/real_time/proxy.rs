@@ -4,8 +4,8 @@ use std::fs;
 
 use crate::cloud::server::{Server, closed_port};
 use crate::commands::program;
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 const API: &str = "https://api.invalid";
 

@@ -13,8 +13,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-pub use crate::common::{changes, scenario};
-use crate::{poll, request_log};
+use crate::poll;
+pub use crate::support::common::{changes, scenario};
+use crate::support::request_log;
 
 /// A clock that only moves when a test advances it.
 #[derive(Debug)]

@@ -172,7 +172,7 @@ fn the_sentences_about_operations_read_as_before() {
     }
     writeln!(text, "# Changes that wait\n\n{}", sentences_of_waiting_changes().join("\n")).unwrap();
 
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sentences/snapshots");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/virtual_time/sentences/snapshots");
     insta::with_settings!(
         { snapshot_path => folder, prepend_module_to_snapshot => false, omit_expression => true },
         { insta::assert_snapshot!("operations", text) }

@@ -1,5 +1,5 @@
-//! Lets the survey's script read the configurations in `tests/surveys/configurations.sh`, and
-//! judges what it prints.
+//! Lets the survey's script read the configurations in `tests/scripts/surveys/configurations.sh`,
+//! and judges what it prints.
 
 use std::process::Command;
 use std::{env, fs};
@@ -40,7 +40,8 @@ fn evidence(output: &str) -> Vec<String> {
         offers_https: true,
         ..Forwarding::default()
     };
-    let lines = format!("{}health-is-front-page\n{output}", read("tests/surveys/stateless.txt"));
+    let lines =
+        format!("{}health-is-front-page\n{output}", read("tests/scripts/surveys/stateless.txt"));
     let facts = Facts::parse(lines.lines());
     let report = judge_base(&facts, &Droplet::example(1, "web-1"), Some(&forwarding));
     let notes = report.notes.into_iter().chain(connection_notes(&facts, 10));
@@ -54,7 +55,7 @@ mod servers {
     #[ignore = "needs gawk and mawk"]
     fn each_configuration_gets_its_findings_and_no_others() {
         let functions = definitions();
-        let cases = read("tests/surveys/configurations.sh");
+        let cases = read("tests/scripts/surveys/configurations.sh");
         let (helpers, cases) = cases.split_once("\n## ").unwrap();
 
         let mut failures = Vec::new();

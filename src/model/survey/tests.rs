@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 /// nginx and gunicorn as enabled services, with nothing on the disk.
-const STATELESS: &str = include_str!("../../../tests/surveys/stateless.txt");
+const STATELESS: &str = include_str!("../../../tests/scripts/surveys/stateless.txt");
 
 fn forwarding() -> Forwarding {
     Forwarding {

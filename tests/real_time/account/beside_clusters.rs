@@ -8,7 +8,7 @@ use dropscale::simulator::{Scenario, SharedWorld};
 use jiff::Timestamp;
 use serde_json::json;
 
-use crate::release::site::{NAMES, Site};
+use crate::deploy::site::{NAMES, Site};
 use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::{Api, ManualClock, scenario};
 

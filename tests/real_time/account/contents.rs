@@ -9,8 +9,8 @@ use crate::cloud::server::Server;
 use crate::commands::{program, run};
 use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 use crate::tui::terminal::pty::Pty;
 
 /// Two droplets for $12 each behind the load balancer `lb`, and a user without a configuration.

@@ -9,7 +9,10 @@ use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
 
 fn outages() -> Api {
-    Api::of(&Scenario::parse(include_str!("../../account/outages.toml"), "outages").unwrap())
+    Api::of(
+        &Scenario::parse(include_str!("../../virtual_time/account/outages.toml"), "outages")
+            .unwrap(),
+    )
 }
 
 /// Runs the program with nothing but a token. Returns the exit code and all output.

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::commands::run;
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
+use crate::support::sample::sample;
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
 const PROTECT: &str = "dropscale:protect";

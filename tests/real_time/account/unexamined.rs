@@ -4,7 +4,7 @@ use dropscale::simulator::SharedWorld;
 use serde_json::json;
 
 use crate::cloud::server::{Server, with_headers};
-use crate::release::site::{NAMES, Site};
+use crate::deploy::site::{NAMES, Site};
 use crate::rewritten_api::{extended, forward};
 use crate::simulated_api::{Api, ManualClock, scenario};
 

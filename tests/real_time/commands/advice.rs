@@ -4,8 +4,8 @@ use dropscale::simulator::Flaw;
 use serde_json::Value;
 
 use super::{AMPLE_TIME, in_terminal, program, quick_config, run};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 const NAMES: [&str; 6] = ["--undo", "a`b", "it's $(id)", "a -- b", "3164001", "two words"];
 

@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::{AMPLE_TIME, program, quick, quick_config, run, terminate};
 use crate::poll;
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
+use crate::support::sample::sample;
 
 #[test]
 fn auto_waits_for_the_cooldown_and_succeeds() {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use dropscale::simulator::{Scenario, SharedWorld, World};
 
-use crate::common::NAMES;
-use crate::release::site::Site;
-use crate::sample::sample;
+use crate::deploy::site::Site;
 use crate::simulated_api::{Api, SkippingClock, scenario};
+use crate::support::common::NAMES;
+use crate::support::sample::sample;
 
 const HALF_AN_HOUR: Duration = Duration::from_mins(30);
 

@@ -7,9 +7,9 @@ use dropscale::cluster::{Lock, Nonce, ScalerHeartbeat};
 use jiff::Timestamp;
 use rustix::process::Signal;
 
-use crate::release::site::{Running, Site};
-use crate::sample::sample;
+use crate::deploy::site::{Running, Site};
 use crate::simulated_api::scenario;
+use crate::support::sample::sample;
 use crate::tui::terminal::pty::Pty;
 
 const SERVICE: &str = "bastion";

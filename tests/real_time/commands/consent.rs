@@ -3,11 +3,11 @@
 use dropscale::simulator::Flaw;
 
 use super::type_into;
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
-use crate::release::site::Site;
-use crate::sample::sample;
+use crate::deploy::site::Site;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 /// Queue workers without `clone.drain`.
 struct Workers {

@@ -4,8 +4,8 @@ use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
 use super::{program, quick, run, written_to_terminal};
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
+use crate::support::sample::sample;
 
 #[test]
 fn a_rejected_token_is_exit_code_4_for_every_operation() {

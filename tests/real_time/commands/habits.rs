@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use super::AMPLE_TIME;
 use crate::commands::{program, quick_config, run};
+use crate::deploy::site::Site;
 use crate::launcher;
-use crate::release::site::Site;
 use crate::simulated_api::Api;
 
 /// Returns what a shell offers for the last word.

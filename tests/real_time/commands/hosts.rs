@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::program;
 use crate::launcher;
-use crate::sample::sample;
 use crate::servers::fleet::Running;
 use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
+use crate::support::sample::sample;
 
 fn hosts(api: &Api, arguments: &[&str]) -> (i32, String, String) {
     let home = tempfile::tempdir().unwrap();

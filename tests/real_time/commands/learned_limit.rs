@@ -1,8 +1,8 @@
 //! People can overrule the limit that autoscaling has learned.
 
-use crate::common::NAMES;
-use crate::release::site::Site;
+use crate::deploy::site::Site;
 use crate::simulated_api::Api;
+use crate::support::common::NAMES;
 use crate::tui::terminal::pty::Pty;
 
 const IGNORING: &str = "scale_on_errors = false\n";

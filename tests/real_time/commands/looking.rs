@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::release::site::{NAMES, Site};
+use crate::deploy::site::{NAMES, Site};
 use crate::simulated_api::scenario;
 use crate::tui::terminal::pty::Pty;
 use crate::{launcher, poll};

@@ -6,8 +6,8 @@ use dropscale::simulator::{ApiFault, Flaw, Scenario};
 use regex::Regex;
 use rustix::process::Signal;
 
+use crate::deploy::site::{NAMES, Site, TIMING};
 use crate::poll;
-use crate::release::site::{NAMES, Site, TIMING};
 use crate::simulated_api::scenario;
 use crate::tui::terminal::pty::{Pty, builder};
 

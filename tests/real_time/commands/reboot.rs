@@ -5,10 +5,10 @@ use serde_json::json;
 
 use super::series::with_settings;
 use super::{AMPLE_TIME, in_terminal, keys, quick, quick_config, run, type_into};
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
-use crate::sample::sample;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
 use crate::simulated_api::{Api, changes, scenario};
+use crate::support::sample::sample;
 
 fn reboots(api: &Api) -> Vec<&'static str> {
     let kinds =

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{AMPLE_TIME, TOKEN};
 use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 const MARKER: &str = "zzmarker";
 

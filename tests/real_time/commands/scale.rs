@@ -8,8 +8,8 @@ use dropscale::simulator::World;
 use serde_json::{Value, json};
 
 use super::{keys, never_boots, program, quick, quick_config, run, up_with_check};
-use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
+use crate::support::sample::sample;
 
 #[test]
 fn up_adds_a_clone_and_down_removes_it() {
@@ -265,7 +265,7 @@ fn scale_moves_towards_the_limits_and_says_which_one_refuses_it() {
         ("min = 6\nmax = 9", "-1", Err("the minimum is 6")),
     ] {
         let path = home.path().join("config.toml");
-        std::fs::write(&path, format!("{}{limits}", crate::common::NAMES)).unwrap();
+        std::fs::write(&path, format!("{}{limits}", crate::support::common::NAMES)).unwrap();
         let (code, document, _) =
             run(&api.url, &["--config", path.to_str().unwrap(), "scale", count, "--dry-run"]);
         match expected {

@@ -7,10 +7,10 @@ use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
 use super::{AMPLE_TIME, in_terminal, program, quick, quick_config, run};
+use crate::deploy::site::Site;
 use crate::poll;
-use crate::release::site::Site;
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 const HOLD: &str = "dropscale-series:";
 

@@ -3,8 +3,8 @@
 use dropscale::simulator::{ApiError, LastingFault, World};
 use jiff::Timestamp;
 
-use crate::release::site::Site;
-use crate::sample::sample;
+use crate::deploy::site::Site;
+use crate::support::sample::sample;
 
 /// Three droplets serve, and `web003` cannot be deleted.
 fn during_fault() -> Site {

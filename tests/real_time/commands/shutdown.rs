@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use dropscale::simulator::{ApiError, ApiFault};
 
+use crate::deploy::site::Site;
 use crate::poll;
-use crate::release::site::Site;
 use crate::simulated_api::scenario;
 
 /// Runs `down` while the first shutdown requests get this fault. Returns the result and how many

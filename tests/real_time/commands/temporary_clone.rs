@@ -7,10 +7,10 @@ use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
 use super::series::with_settings;
+use crate::deploy::site::{Running, Site};
 use crate::poll;
-use crate::release::site::{Running, Site};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 /// Lets web001 serve alone.
 fn detach_base(api: &Api, tag: &str) {

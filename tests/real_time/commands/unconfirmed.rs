@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::deploy::site::Site;
 use crate::poll;
-use crate::release::site::Site;
-use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
+use crate::support::sample::sample;
 
 const WAITING: &str = "Waiting for the load balancer to confirm web002";
 

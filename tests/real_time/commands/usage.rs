@@ -60,8 +60,8 @@ fn a_missing_token_is_reported_with_advice() {
 #[test]
 fn all_mistakes_in_the_configuration_are_reported_at_once() {
     let home = tempfile::tempdir().unwrap();
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files/invalid/many_mistakes.toml");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/virtual_time/config/files/invalid/many_mistakes.toml");
     let output =
         run(home.path(), &["--config", path.to_str().unwrap(), "info", "--output", "text"]);
     assert_eq!(output.status.code(), Some(2));

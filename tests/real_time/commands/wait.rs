@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{program, quick_config, terminate};
-use crate::jobs;
 use crate::poll::PATIENCE;
+use crate::queue_workers;
 use crate::simulated_api::{Api, SKIPPED_TIME};
 
 /// A running command.
@@ -104,11 +104,15 @@ fn a_tag_of_a_newer_version_ends_the_wait() {
 #[test]
 fn a_signal_ends_the_wait_for_the_drain_command() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    let settings =
-        format!("{}\ntarget.cpu = 60\nclone.drain = ['sleep', '60']", jobs::commands::QUICK);
-    std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
+    let settings = format!(
+        "{}\ntarget.cpu = 60\nclone.drain = ['sleep', '60']",
+        queue_workers::commands::QUICK
+    );
+    std::fs::write(home.path().join("config.toml"), queue_workers::configuration(&settings))
+        .unwrap();
     for arguments in [&["down", "--yes"][..], &["doctor", "--fix", "--yes"]] {
-        let waiting = Waiting::start(jobs::commands::program(home.path(), &api, arguments));
+        let waiting =
+            Waiting::start(queue_workers::commands::program(home.path(), &api, arguments));
         terminate(&waiting.child);
         let (code, document) = waiting.finish();
         assert!(code == 1 && document.to_string().contains("exited before"), "{code} {document}");
@@ -121,10 +125,12 @@ fn api_errors_are_reported_while_a_clone_finishes_its_jobs() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let settings = format!(
         "{}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']",
-        jobs::commands::QUICK
+        queue_workers::commands::QUICK
     );
-    std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
-    let down = Waiting::start(jobs::commands::program(home.path(), &api, &["down", "--yes"]));
+    std::fs::write(home.path().join("config.toml"), queue_workers::configuration(&settings))
+        .unwrap();
+    let down =
+        Waiting::start(queue_workers::commands::program(home.path(), &api, &["down", "--yes"]));
     assert_reports_api_errors(down, &api);
 }
 
@@ -158,10 +164,15 @@ fn terminate_after_deletion(mut command: Command, api: &Api) -> (i32, Value) {
 #[test]
 fn a_signal_at_the_end_of_an_operation_leads_to_a_true_result() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
-    let settings = format!("{}\ntarget.cpu = 60\nclone.drain = 'true'", jobs::commands::QUICK);
-    std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
+    let settings =
+        format!("{}\ntarget.cpu = 60\nclone.drain = 'true'", queue_workers::commands::QUICK);
+    std::fs::write(home.path().join("config.toml"), queue_workers::configuration(&settings))
+        .unwrap();
     let run = |line: &str| {
-        terminate_after_deletion(jobs::commands::program(home.path(), &api, &[line, "--yes"]), &api)
+        terminate_after_deletion(
+            queue_workers::commands::program(home.path(), &api, &[line, "--yes"]),
+            &api,
+        )
     };
     let (code, document) = run("down");
     assert_eq!((code, document["msg"].as_str()), (0, Some("web002 was removed")), "{document}");

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use super::{never_boots, program, quick_config, run, terminate, watch};
 use crate::cloud::server::{Reply, Server};
 use crate::poll;
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 #[test]
 fn watching_prints_each_evaluation_until_a_signal_or_a_closed_output() {

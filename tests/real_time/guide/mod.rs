@@ -12,8 +12,8 @@ use toml::{Table, Value};
 
 use self::transcript::{Exchange, blocks, exchanges};
 use crate::commands::answer_in_columns;
-use crate::common::files_in;
-use crate::release::site::Site;
+use crate::deploy::site::Site;
+use crate::support::common::files_in;
 use crate::{launcher, poll};
 
 /// Makes operations take seconds. A canary gets few requests in that time.
@@ -148,7 +148,7 @@ impl Reader {
 fn getting_started_and_setting_up_a_cluster() {
     let reader = Reader::new(practice_account("guide"));
     // The reader fixes the droplet after the first survey.
-    let surveys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/surveys");
+    let surveys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/surveys");
     let ssh = format!(
         "[ \"$2\" = -G ] && exit; state=stateless; mkdir ~/surveyed && state=unprepared\necho \
          dropscale-ready; cat '{surveys}'/$state.txt; echo dropscale-exit 0"

@@ -8,7 +8,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use super::cases;
 use super::harness::{At, Fault, Harness};
 use super::setup::{self, Setup};
-use crate::sample::sample;
+use crate::support::sample::sample;
 
 struct WrongAnswer<'a> {
     setup: &'a Setup,

@@ -6,7 +6,7 @@ use std::fmt;
 use super::cases;
 use super::harness::{At, Exit, Fault, Harness, Version};
 use super::setup::{self, Setup};
-use crate::sample::{pairs, sample, small_or_full};
+use crate::support::sample::{pairs, sample, small_or_full};
 
 struct Kill<'a> {
     setup: &'a Setup,

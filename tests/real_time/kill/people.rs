@@ -5,7 +5,7 @@ use dropscale::simulator::World;
 use super::always::{self, BASE, TAG};
 use super::harness::Harness;
 use super::setup::{BUSY, CALM, GUEST, NO_CHANGE, Setup, UP, id};
-use crate::sample::small_or_full;
+use crate::support::sample::small_or_full;
 
 /// A calm cluster that could be scaled down.
 const CLUSTER: Setup = Setup { min: 1, max: 5, thresholds: CALM, ..UP };

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::harness::{Harness, Version};
 use super::setup::{DOWN, Setup, id};
-use crate::sample::pairs;
+use crate::support::sample::pairs;
 
 const BY_ID: Setup = Setup { expected: &[&["web001"], &["web001", "web002"]], ..DOWN };
 const BY_TAG: Setup = Setup { by_tag: true, ..BY_ID };

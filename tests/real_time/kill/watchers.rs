@@ -14,8 +14,8 @@ use dropscale::simulator::{ApiFault, Scenario, SharedWorld, World};
 use super::harness::{Version, program};
 use super::settled::unsettled_droplets;
 use super::{always, cases};
-use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock};
+use crate::support::sample::sample;
 
 const SCENARIO: &str = "description = \"two watchers\"
 history = \"30s\"

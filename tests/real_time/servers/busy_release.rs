@@ -3,10 +3,10 @@
 use dropscale::simulator::{Flaw, SharedWorld};
 
 use super::haproxy::{Proxy, TrafficClock};
+use crate::deploy::site::{NAMES, Site, TIMING};
 use crate::poll;
-use crate::release::site::{NAMES, Site, TIMING};
-use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
+use crate::support::sample::sample;
 
 fn start(droplets: u32, load: f64) -> (Site, Proxy) {
     let clock = TrafficClock::new();

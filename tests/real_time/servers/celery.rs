@@ -8,9 +8,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::queue::{Process, redis, start_redis};
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
 use crate::poll;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
 use crate::simulated_api::Api;
 
 /// A `job` runs until the test ends. Celery writes the times of delayed tasks in the given zone.

@@ -5,9 +5,9 @@ use std::io::Read;
 use std::process::{Command, Stdio};
 
 use super::fleet::Fleet;
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
-use crate::sample::sample;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
+use crate::support::sample::sample;
 
 /// The options of the probe's key in the manual of 0.2.0, which are still on droplets.
 pub const RELEASED_PROBE: &str =

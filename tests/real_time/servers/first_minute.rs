@@ -7,10 +7,10 @@ use dropscale::simulator::Flaw;
 
 use super::drain::key_options;
 use super::fleet::{Fleet, LATER, Running};
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
 use crate::poll;
-use crate::sample::sample;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
+use crate::support::sample::sample;
 
 const PREPARE: &str = "clone.prepare = { ssh = 'prepare' }";
 const CHECK: &str = "clone.check = { ssh = 'check' }";
@@ -50,9 +50,10 @@ impl Workers {
             }
         }
         if key == Key::ReleasedDispatcher {
-            workers
-                .0
-                .write("dropscale-dispatch", include_str!("../../released/b24f8850/dispatch.sh"));
+            workers.0.write(
+                "dropscale-dispatch",
+                include_str!("../../fixtures/versions/b24f8850/dispatch.sh"),
+            );
         }
         workers.configure(&Fleet::user(), settings);
         workers
@@ -146,7 +147,9 @@ fn a_busy_worker_is_not_idle_because_printenv_fails() {
 #[ignore = "needs Linux and sshd"]
 fn an_outdated_dispatcher_runs_no_hook_and_has_to_be_installed_again() {
     let workers = Workers::start(1, Key::Dispatcher, PREPARE);
-    workers.0.write("dropscale-dispatch", include_str!("../../released/1e8ab29/dispatch.sh"));
+    workers
+        .0
+        .write("dropscale-dispatch", include_str!("../../fixtures/versions/1e8ab29/dispatch.sh"));
 
     let diagnosis = workers.run("doctor --ssh");
     assert!(diagnosis.contains("base has the dispatcher of 0.3.0"), "{diagnosis}");
@@ -169,7 +172,8 @@ fn the_doctor_names_only_an_outdated_dispatcher() {
         if key == Key::Unrestricted {
             // Only the service's key is restricted.
             fs::create_dir(workers.0.path("base/.ssh")).unwrap();
-            let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1e8ab29/dispatch.sh");
+            let script =
+                concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/versions/1e8ab29/dispatch.sh");
             workers.0.write(
                 "base/.ssh/authorized_keys",
                 &format!("restrict,command=\"/bin/sh {script} drain\" ssh-ed25519 A"),

@@ -22,7 +22,8 @@ fn read_with(probe: &str, fleet: &Fleet) -> Value {
 #[test]
 #[ignore = "needs Linux and sshd"]
 fn the_probe_of_the_released_version_keeps_working() {
-    let droplet = read_with(include_str!("../../released/4f3f7fc/probe.sh"), &Fleet::start(0));
+    let droplet =
+        read_with(include_str!("../../fixtures/versions/4f3f7fc/probe.sh"), &Fleet::start(0));
     assert!(
         droplet["programs"][0]["memory_bytes"].is_number() && droplet["connections"].is_number(),
         "{droplet:#}"
@@ -110,7 +111,7 @@ fn pages_that_processes_share_count_once() {
         (before.rsplit(' ').nth(2).unwrap().parse::<u32>().unwrap(), after.starts_with("exact\n"))
     };
     let ((kib, is_exact), (repeated_kib, _)) =
-        (read(PROBE), read(include_str!("../../released/4f3f7fc/probe.sh")));
+        (read(PROBE), read(include_str!("../../fixtures/versions/4f3f7fc/probe.sh")));
     drop(forks.stdin.take());
     forks.wait().unwrap();
     assert!(is_exact && kib > 7_000 && kib * 8 < repeated_kib, "{kib} of {repeated_kib}");

@@ -13,8 +13,8 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::jobs::commands::{QUICK, program};
-use crate::jobs::configuration;
+use crate::queue_workers::commands::{QUICK, program};
+use crate::queue_workers::configuration;
 use crate::simulated_api::Api;
 use crate::{poll, reserved_port};
 

@@ -6,8 +6,8 @@ use dropscale::simulator::{Flaw, SharedWorld};
 
 use super::fleet::Fleet;
 use super::haproxy::{Proxy, TrafficClock};
+use crate::deploy::site::TIMING;
 use crate::poll;
-use crate::release::site::TIMING;
 use crate::simulated_api::{Api, scenario};
 
 const RESTART: &str = "touch ~/down; sleep 0.3; rm ~/down; echo restarted";

@@ -5,8 +5,8 @@ use std::time::Duration;
 use dropscale::simulator::Flaw;
 
 use super::haproxy::{Proxy, TrafficClock};
+use crate::deploy::site::{Ended, NAMES, Running, Site, TIMING};
 use crate::poll;
-use crate::release::site::{Ended, NAMES, Running, Site, TIMING};
 use crate::simulated_api::{Api, scenario};
 
 const POLICY: &str = "min = 2\nmax = 4\nscaling_interval = '10s'\nscale_down = { load = 0.3 }\n";

@@ -10,8 +10,8 @@ use super::fleet::Fleet;
 use crate::commands::type_into;
 use crate::remote_api::RemoteApi;
 
-const UNPREPARED: &str = include_str!("../../surveys/unprepared.txt");
-const STATELESS: &str = include_str!("../../surveys/stateless.txt");
+const UNPREPARED: &str = include_str!("../../scripts/surveys/unprepared.txt");
+const STATELESS: &str = include_str!("../../scripts/surveys/stateless.txt");
 const PRIVATE_PAGE: &str = "site 1 default\nsite-rule 1 private-page /etc/nginx/nginx.conf";
 
 /// Replaces the program that starts the script.

@@ -8,7 +8,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use super::http::{get, trusted};
 use super::*;
 use crate::commands::type_into;
-use crate::sample::sample;
+use crate::support::sample::sample;
 
 fn two_clusters(settings: &str) -> String {
     let web =

@@ -11,8 +11,8 @@ use dropscale::simulator::{ApiFault, World};
 
 use super::{Home, PLAIN, account};
 use crate::poll;
-use crate::sample::{pairs, sample};
 use crate::simulated_api::Api;
+use crate::support::sample::{pairs, sample};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
 const WALL: &str = "firewall.name = 'wall'";

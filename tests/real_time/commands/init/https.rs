@@ -12,8 +12,8 @@ use super::{Home, PLAIN, account, on_terminal};
 use crate::cloud::server::Asked;
 use crate::poll;
 use crate::rewritten_api::{forward, items, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock};
+use crate::support::sample::sample;
 
 const SHOP: [&str; 4] = ["init", "--yes", "--domain", "shop.example.com"];
 const TEST: &str = "curl -iL --resolve shop.example.com:443:192.0.2.80 \

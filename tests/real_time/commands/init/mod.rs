@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use crate::commands::type_into;
 use crate::launcher;
 use crate::rewritten_api::{items, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 /// An account with one droplet that is ready at once, and these settings.
 fn account(settings: &str) -> Api {

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::{Home, PLAIN, account, on_terminal, read};
 use crate::rewritten_api::{items, rewritten};
-use crate::sample::sample;
 use crate::simulated_api::Api;
+use crate::support::sample::sample;
 
 fn account_with(image: &str, keys: u32) -> Api {
     account(&format!("{PLAIN}\nimage = '{image}'\naccount.ssh_keys = {keys}"))

@@ -7,7 +7,7 @@ use tempfile::{NamedTempFile, TempPath};
 
 use super::pty::Pty;
 use crate::launcher;
-use crate::sample::sample;
+use crate::support::sample::sample;
 
 /// Little traffic, and droplets that boot at once.
 pub const QUICK: &str = r#"

@@ -9,7 +9,7 @@ use unicode_width::UnicodeWidthStr;
 use super::actor::{INTERFACE, Role, TEN_SECONDS};
 use super::pty::{BEGIN, CLEAR, END, Pty, lines};
 use super::session::{start, ticks};
-use crate::sample::{pairs, sample};
+use crate::support::sample::{pairs, sample};
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]

@@ -1,0 +1,98 @@
+//! The one droplet by which a rollback with `--extra` may exceed the spending limit. Each droplet
+//! costs $6 a month.
+
+use std::sync::atomic::Ordering;
+
+use dropscale::scaling::Change;
+use tokio::time::sleep;
+
+use super::driver::{MINUTE, OLD, cluster};
+use super::faults::{kill_at, watch};
+use crate::scaling::bench::Bench;
+use crate::support::sample::small_or_full;
+
+/// Returns a cluster whose spending limit only pays for a retired base droplet and this many clones of
+/// `built`, all of which `min` needs.
+async fn cluster_at_limit(clones: u32) -> Bench {
+    let mut bench = cluster(clones - 1, "");
+    bench.configure().max = 8;
+    bench.deploy("built --yes").await.succeeds();
+    bench.configure().min = clones as usize;
+    bench.configure().max_monthly_cost = Some(6 * (clones + 1));
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_that_has_no_other_way_exceeds_the_limit_by_one_droplet() {
+    let bench = cluster_at_limit(2).await;
+    bench.refuses("--undo", "run the command with --extra").await;
+    let warnings = bench.warnings_of("--undo --extra").await;
+    assert!(
+        warnings.contains("costs $24.00/mo, more than the spending limit of $18"),
+        "{warnings}"
+    );
+
+    let extremes = watch(&bench);
+    bench.deploy("--undo --extra").await.succeeds();
+    assert_eq!(bench.versions(), [OLD; 2]);
+    assert_eq!((extremes.0.load(Ordering::Relaxed), extremes.1.load(Ordering::Relaxed)), (2, 4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_is_never_exceeded_for_speed() {
+    let mut bench = cluster_at_limit(2).await;
+    bench.configure().min = 1;
+    let extremes = watch(&bench);
+    bench.deploy("--undo --extra").await.succeeds();
+    assert_eq!((bench.versions(), extremes.1.load(Ordering::Relaxed)), (vec![OLD.into(); 2], 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_rollback_within_the_limit_has_the_exception() {
+    let mut bench = cluster_at_limit(1).await;
+    bench.refuses("a --extra", "spending limit").await;
+    bench.configure().max_monthly_cost = Some(11);
+    bench.refuses("--undo --extra", "spending limit").await;
+
+    bench.configure().max_monthly_cost = Some(12);
+    bench.start("--undo --extra").await;
+    assert!(!bench.run(Change::Up(1)).await.outcome.unwrap().is_done());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_that_the_limit_blocks_later_goes_on_with_extra() {
+    let mut bench = cluster_at_limit(1).await;
+    let limit = bench.configure().max_monthly_cost.take();
+    bench.start("--undo").await;
+    bench.configure().max_monthly_cost = limit;
+    bench.reports(&format!("`{} --extra`", bench.rollback_command("built"))).await;
+
+    assert!(bench.warnings_of("--undo --extra").await.contains("spending limit of $12"));
+    bench.deploy("--undo --extra").await.succeeds();
+    assert_eq!(bench.versions(), [OLD]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn after_a_kill_the_limit_is_exceeded_by_one_droplet_and_only_until_the_end() {
+    for number in (1..).step_by(small_or_full(5, 2)) {
+        let bench = cluster_at_limit(2).await;
+        bench.start("--undo --extra").await;
+        let extremes = watch(&bench);
+        let work = async { drop(bench.serve().await) };
+        let is_killed = kill_at(&bench, number, number % 4 == 1, work).await;
+        sleep(MINUTE).await;
+        bench.serve().await;
+
+        assert_eq!(bench.versions(), [OLD; 2], "{number}");
+        let (fewest, most) = (&extremes.0, &extremes.1);
+        assert_eq!(
+            (fewest.load(Ordering::Relaxed), most.load(Ordering::Relaxed)),
+            (2, 4),
+            "{number}"
+        );
+        if !is_killed {
+            break;
+        }
+    }
+}
