@@ -10,7 +10,7 @@ use dropscale::scaling::{Change, Outcome};
 use dropscale::simulator::{ApiError, ApiFault, Call, Flaw, World};
 
 use super::driver::cluster;
-use crate::scaling::bench::Bench;
+use crate::scaling::bench::{Bench, LATENCY};
 
 fn has_tag(bench: &Bench, start: &str) -> bool {
     bench.world.with(|world| world.tags().iter().any(|(tag, _)| tag.starts_with(start)))
@@ -29,7 +29,7 @@ fn add_requested_snapshot(bench: &Bench, name: &str) {
 #[tokio::test(start_paused = true)]
 async fn the_proof_of_a_snapshot_is_only_written_with_the_lock() {
     for is_lock_lost in [false, true] {
-        let bench = cluster(1, "");
+        let bench = cluster(1, LATENCY);
         add_requested_snapshot(&bench, "new");
         let deploy = bench.run(Change::Deploy(bench.request("new").await));
 

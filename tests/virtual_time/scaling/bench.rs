@@ -36,6 +36,9 @@ pub const EPOCH: i64 = 1_780_000_000;
 /// The tag of the clones that dropscale created.
 pub const OWNERSHIP: &str = "dropscale:clone:web:web";
 
+/// The setting that lets each call take a moment.
+pub const LATENCY: &str = "latency = { min = '100ms', max = '100ms' }";
+
 pub struct Bench {
     pub world: SharedWorld,
     pub clock: TokioClock,
@@ -314,7 +317,8 @@ impl Bench {
     }
 
     /// Runs an operation whose machine freezes during the first call that `is_last` accepts, until
-    /// its lock is too old for a change. The lock cannot be renewed afterwards.
+    /// its lock is too old for a change. The lock cannot be renewed afterwards. The scenario needs
+    /// [`LATENCY`], because otherwise the operation cannot be stopped within a call.
     pub async fn lose_lock_during(
         &self,
         mut is_last: impl FnMut(&Call) -> bool + Send + 'static,

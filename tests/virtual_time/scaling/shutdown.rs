@@ -7,7 +7,7 @@ use dropscale::scaling::Change;
 use dropscale::simulator::{ApiError, ApiFault, Call};
 use tokio::time::Instant;
 
-use super::bench::{Bench, pending};
+use super::bench::{Bench, LATENCY, pending};
 
 /// Removes a clone whose shutdown requests get these faults. Returns the result, and the time from
 /// the first request for the shutdown to the first one for the deletion.
@@ -74,7 +74,7 @@ async fn a_longer_timeout_is_only_advised_for_a_shutdown_that_has_started() {
 
 #[tokio::test(start_paused = true)]
 async fn a_resumed_removal_that_loses_its_lock_while_it_reads_the_actions_shuts_nothing_down() {
-    let bench = Bench::new("");
+    let bench = Bench::new(LATENCY);
     let draining = pending(10).draining();
     let actions = bench.by_hand("web001", |world, id| {
         world.create_tag(&draining).unwrap();
