@@ -35,9 +35,10 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
     BaseTags::read(run, base).await.apply(ending).await;
 }
 
-/// Returns the droplet that stores the delays. An operation that fails before it has the lock
-/// usually stores none. An automatic removal does, because it fails that early while the health
-/// checks cannot be read, and would be repeated at once.
+/// Returns the base droplet, whose tags store the backoff. Usually returns `None` if the operation
+/// failed before it started to lock the cluster, so that no backoff is stored. An automatic removal
+/// is the exception: it fails that early when the health checks cannot be read, and without a
+/// backoff it would be retried at once.
 async fn find_base(run: &Run) -> Option<DropletId> {
     let is_automatic_removal =
         matches!(run.operation.change, Change::Down(_)) && !run.options.is_confirmed;

@@ -151,8 +151,8 @@ impl ClusterKind {
         }
     }
 
-    /// Waits until the work that a clone has accepted is done. A queue worker has done that while
-    /// it was finishing.
+    /// Waits until a clone's open connections have ended. A queue worker needs no wait here,
+    /// because the wait for its jobs happens earlier, while it has the finishing tag.
     pub async fn drain(
         self,
         removal: &mut Removal<'_>,

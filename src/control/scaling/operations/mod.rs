@@ -121,7 +121,8 @@ impl Change {
         matches!(self, Self::Deploy(deployment) if deployment.is_rollback())
     }
 
-    /// Returns what the key or command of this kind asks for while this droplet is selected.
+    /// Returns the change that a key or command requests. `droplet` is the selected droplet, if
+    /// any. Returns `None` if that is not enough to build a change of this kind.
     pub(crate) fn of_key(kind: Kind, droplet: Option<DropletId>) -> Option<Self> {
         match (kind, droplet) {
             (Kind::Up, _) => Some(Self::Up(1)),

@@ -7,7 +7,8 @@ pub struct RunOptions {
     /// True if a person has confirmed the operation. Then the cooldown, a pause and a backoff do
     /// not stop it.
     pub is_confirmed: bool,
-    /// True if the caller has just planned the operation, so that it can take the lock at once.
+    /// True if the caller has just planned the operation. That skips the read and the plan before
+    /// locking, which only keep a refused operation from writing a lock.
     pub is_planned: bool,
     pub reads: Reads,
     pub pace: Pace,

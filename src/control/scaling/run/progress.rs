@@ -1,5 +1,5 @@
-//! Guards the [`OperationState`], so that the operation's caller hears of each step. Steps change
-//! it through `DropletWork`, and can only read it here.
+//! Keeps the [`OperationState`] private, so that its changes are reported to the operation's
+//! caller. Steps read it through this module, and change it through `DropletWork`.
 
 use std::sync::{Arc, Mutex};
 

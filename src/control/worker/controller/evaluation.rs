@@ -107,8 +107,8 @@ impl Evaluation {
         self.problems.cause()
     }
 
-    /// Returns true if a control loop should read further metrics of the droplets to find the
-    /// cause.
+    /// Returns true if the control loop should also read the metrics that can show which droplet
+    /// causes errors or slow responses (`METRICS_OF_SUSPECTS`).
     pub(crate) fn needs_suspects(&self) -> bool {
         // Skip these metrics in an overload, because retrying failed reads would delay the
         // scale-up.

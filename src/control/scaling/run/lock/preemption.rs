@@ -175,7 +175,8 @@ pub async fn giving_way<T>(run: &Run, work: impl Future<Output = T>) -> T {
     }
 }
 
-/// Returns at a moment when a person or an earlier clone needs the lock, and every clone can be handed over.
+/// Waits until this operation should end early: a person or an earlier addition's clone needs the
+/// lock, and all of this operation's clones are in a wait that a later operation can continue.
 async fn wait_until_lock_is_needed(run: &Run) -> Waiter {
     let step_poll = run.spec.timing.step_poll;
     loop {

@@ -15,7 +15,7 @@ use crate::model::cluster::{DropletId, Nonce, Observation, Task, WorkEnd, WorkRe
 /// What an operation needs to know for these records.
 #[derive(Default)]
 pub(super) struct ScalingWork {
-    /// The operations that a recovery continues, by droplet.
+    /// For each droplet of a recovery, the ID of the interrupted operation, of whatever kind.
     continued: BTreeMap<DropletId, Nonce>,
     /// The additions and removals that a recovery continues, by droplet.
     resumed: BTreeMap<DropletId, WorkRecord>,

@@ -423,8 +423,8 @@ impl Changes {
         Some(EventKind::ClockOff(clock))
     }
 
-    /// Reports once that less than a tenth of the hour's requests is left, until a fifth is
-    /// available again.
+    /// Returns an event when less than a tenth of the hourly API requests is left. There is no
+    /// further event until more than a fifth has been available again.
     pub fn check_requests(&mut self, usage: Usage) -> Option<EventKind> {
         let was_low = self.are_requests_low;
         self.are_requests_low =

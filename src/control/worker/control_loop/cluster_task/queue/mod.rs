@@ -426,8 +426,9 @@ impl Queue {
         due.map(|entry| entry.change.urgency()).max().unwrap_or_default()
     }
 
-    /// Like [`Self::urgency`], for use while a lock is open. Only a change that may run during an
-    /// open lock counts as urgent, because preempting an addition would not help any other.
+    /// Like [`Self::urgency`], while the operation that has the lock only waits and lets some
+    /// others run. Only a change that may run then, such as a detach, is urgent. Any other change
+    /// has to wait for that operation, even if an addition is preempted.
     pub fn urgency_beside_open_lock(&self) -> Urgency {
         let can_pass =
             |entry: &Entry| entry.change.operation().is_some_and(Operation::passes_open_lock);
