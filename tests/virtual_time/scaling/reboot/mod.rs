@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use dropscale::cloud::Cloud;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
+use dropscale::cluster::WorkResult;
 use dropscale::cluster::{DropletId, Nonce};
 use dropscale::scaling::Operation;
 use dropscale::scaling::{Change, OperationState, Outcome, Phase, Reporter, Selection};
@@ -366,6 +367,10 @@ pub async fn check_recovery(
     bench.serve_for(MINUTE).await;
     assert_eq!(bench.droplets(), before, "{context}");
     assert!(bench.reboots().len() <= 1, "{context}");
+    for record in bench.look().await.work_records.iter() {
+        let is_refused = record.end.is_some_and(|end| end.result == WorkResult::Refused);
+        assert!(!is_refused, "{context}: {record:?}");
+    }
     let is_of_base = |tag: &&String| {
         name == "web-base"
             && [":claim:", "-series:", "-seen:", "-work:"].iter().any(|kind| tag.contains(kind))
