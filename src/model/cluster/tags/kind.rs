@@ -26,7 +26,7 @@ pub(crate) struct TagKind {
 /// How a tag names its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TagScope {
-    /// Only the droplet that has it says which cluster it concerns.
+    /// The tag does not name its cluster. Only the droplet that has it does.
     Droplet,
     /// Its only field is the cluster's tag.
     ClusterTag,

@@ -1,11 +1,12 @@
 //! The only way in which a step can write to the cloud. No type can prove that a lock is still valid,
-//! because it expires with time. A [`Permit`] proves that the write directly follows a check.
+//! because it expires with time. A [`Permit`] proves that the request was made directly after a
+//! check, so await that request at once.
 //!
 //! | to write | use |
 //! |---|---|
 //! | once, and handle the error yourself | [`DropletWork::permit`] |
 //! | until it works, if the request is safe to repeat | [`DropletWork::change`], `tag` or `untag` |
-//! | once, if a later clean-up can repeat it | `Run::attempt`, which does not check the lock's age |
+//! | once, if a failure is harmless | `Run::attempt`, which does not check the lock's age |
 //!
 //! An operation that has not taken the lock, such as a pause, passes every check.
 
