@@ -37,8 +37,8 @@ impl ClusterKind {
     ) -> Result<Joined, OperationError> {
         match self {
             Self::Balancer => confirmation::join(work, droplet, observation).await,
-            // Tell a person that "serving" is untested. Autoscaling gets no such remark, because it
-            // would repeat it all day.
+            // Tell a person who has confirmed the operation that nothing has checked the clone.
+            // Autoscaling gets no such remark, because it would repeat it all day.
             Self::Jobs if work.run.spec.clone.check.is_none() && work.run.options.is_confirmed => {
                 let remark = jobs::join(work, droplet).await?;
                 Ok(Joined::Serving(remark.or(Some(UNCHECKED.to_owned()))))
@@ -67,8 +67,8 @@ impl ClusterKind {
         }
     }
 
-    /// Takes the work away from a droplet that stays. A queue worker keeps its jobs: nothing would
-    /// start it again after `clone.drain`.
+    /// Takes a droplet out of the load balancer for a while, without removing it. Does nothing for
+    /// a queue worker, because nothing would start its jobs again after `clone.drain`.
     pub async fn step_out(
         self,
         work: &DropletWork<'_>,
@@ -80,7 +80,7 @@ impl ClusterKind {
         outside::start_rolling(work, balancer, id).await
     }
 
-    /// Undoes [`Self::step_out`], except for its tag.
+    /// Attaches a droplet again after [`Self::step_out`]. The droplet keeps its rolling tag.
     pub async fn step_in(
         self,
         work: &DropletWork<'_>,
@@ -121,8 +121,8 @@ impl ClusterKind {
         matches!(self, Self::Balancer)
     }
 
-    /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can
-    /// go on now.
+    /// Marks a queue worker that may have jobs as finishing, and leaves its removal to a later
+    /// operation. Returns `None` if the removal can go on now.
     pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, OperationError> {
         match self {
             Self::Balancer => Ok(None),
@@ -143,7 +143,8 @@ impl ClusterKind {
         }
     }
 
-    /// Makes sure that a clone gets no new work, unless it is needed.
+    /// Takes a clone that is being removed out of the load balancer, if there is one. Refuses if
+    /// the cluster cannot spare the clone.
     pub async fn withdraw(self, removal: &mut Removal<'_>) -> Result<FormerPlace, OperationError> {
         match self {
             Self::Balancer => balancer::withdraw(removal).await,

@@ -1,6 +1,6 @@
 //! Requests a clone, and waits until DigitalOcean has created it. Restoring a large snapshot can
-//! take longer than others should wait for the lock. Then the operation hands the clone over to a
-//! later one.
+//! take longer than others should wait for the lock. In that case the operation ends early, and a
+//! later operation finishes adding the clone.
 
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
@@ -126,8 +126,8 @@ pub async fn boot(
             let text = format!("{name} was not active within {limit}");
             Err(OperationError::timed_out(FailureClass::Boot, text, "boot"))
         }
-        // The droplet may still appear. Report a failure of the API, because the pending tag then
-        // stays.
+        // The droplet may still appear. Report a failure of the API, because that class of failure
+        // leaves the pending tag in place, so a recovery can find the droplet.
         BootState::NeverSeen => {
             let text = format!("{name} was requested, but could not be found within {limit}");
             Err(OperationError::failed(FailureClass::Api, text))
@@ -185,9 +185,10 @@ async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
     actions.iter().any(|action| action.kind == "create" && action.status == ActionStatus::Errored)
 }
 
-/// Marks a clone that is still being created, so that no version of dropscale removes it or adds
-/// another in its place. If tagging fails, the pending tag does the same for this version. The
-/// protect tag is added last, so that it is never mistaken for a person's.
+/// Leaves a clone that is still being created to a later operation. The adding and protect tags
+/// keep every version of dropscale from removing or replacing the clone. If tagging fails, the
+/// pending tag stays and does the same for this version. The protect tag is added last, so that it
+/// is never mistaken for one that a person has set.
 pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     let adding = OperationTag { at: clone.since, ..work.run.operation_tag(work.index) }.adding();
     for tag in [&adding, PROTECT_TAG] {
@@ -198,8 +199,9 @@ pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     clone.delete_pending_tag(work).await;
 }
 
-/// Resumes a clone. If it was handed over, this removes its temporary protection. From now on,
-/// `dropscale:protect` on the clone means that a person has set it.
+/// Undoes `hand_over` when an operation continues the addition: the clone gets a pending tag again,
+/// and loses its temporary protection. From now on, `dropscale:protect` on the clone means that a
+/// person has set it.
 pub async fn take_over(
     work: &DropletWork<'_>,
     clone: TaggedClone,

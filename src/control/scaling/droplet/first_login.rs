@@ -1,5 +1,6 @@
-//! The waits that hooks on a new droplet share. `sshd` answers before the key is there, cloud-init
-//! holds the lock of apt, and connections drop. None of that is the fault of a hook.
+//! Waits until a hook can run on a new droplet. At first, `sshd` answers before the SSH key is
+//! installed, cloud-init holds the lock of apt, and connections drop. None of these should count as
+//! a failure of the hook.
 
 use std::time::Duration;
 

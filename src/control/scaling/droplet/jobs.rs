@@ -26,7 +26,8 @@ const BUSY: i32 = 75;
 /// The drain command may run this long, even if `clone.drain_timeout` is shorter.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
 
-/// The highest `clone.prepare_timeout`, which a machine without the hook has to assume.
+/// The highest allowed `clone.prepare_timeout`. A machine without `clone.prepare` does not know the
+/// real timeout, and assumes this one.
 const LONGEST_PREPARATION: Duration = Duration::from_secs(3600);
 
 pub async fn join(
@@ -51,8 +52,8 @@ fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
 }
 
-/// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested
-/// removal may do that.
+/// Fails if stopping this droplet could interrupt a job. Without `clone.drain`, a removal that a
+/// person has requested goes ahead anyway, but the undoing of an addition does not.
 pub async fn require_idle(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -80,8 +81,8 @@ pub async fn require_idle(
     Ok(())
 }
 
-/// Returns true if a finishing clone was powered on while its actions were read, which can take
-/// long. Refuses if a person has protected it meanwhile.
+/// Reads a finishing clone again, and returns true if it was powered on in the meantime. Reading
+/// its actions just before can take long. Refuses if a person has protected the clone by now.
 async fn has_booted_meanwhile(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -150,7 +151,8 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationEr
 }
 
 async fn must_postpone(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
-    // An interrupted undoing of an addition can leave a clone marked, but not yet reported idle.
+    // If the undoing of an addition was interrupted, the clone can have the finishing tag without
+    // the draining tag that reports it idle.
     let awaits_idle_report = droplet.finishing().is_some() && droplet.draining().is_none();
     if must_drain(work, droplet) || awaits_idle_report {
         return Ok(true);
@@ -175,12 +177,12 @@ pub async fn postpone_undoing(
     Ok(true)
 }
 
-/// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show
-/// that, because the next removal must not count on this clone.
+/// Gives a clone the finishing tag, and removes its other tags of unfinished operations. Waits
+/// until lists show the change, because the next removal must not count this clone as serving.
 async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Mark);
     if droplet.finishing().is_none() {
-        // This tag is left from a removal that a person has ended.
+        // This tag is left over from an earlier removal that a person has cancelled.
         if droplet.has_tag(DRAIN_FAILED_TAG) {
             work.untag(DRAIN_FAILED_TAG, droplet.id).await?;
         }
@@ -241,7 +243,8 @@ pub async fn ask_if_idle(
             }
             Ok(DrainAnswer::Busy)
         }
-        // A timeout needs no tag of its own: the time in the finishing tag shows it.
+        // A timeout needs no tag of its own, because the age of the finishing tag shows that
+        // `clone.drain_timeout` has passed.
         Err(HookError::TimedOut) => Ok(DrainAnswer::Unknown),
         Err(HookError::LoginPaused(_)) if !is_tagged_as_failed => Ok(DrainAnswer::Unknown),
         Err(error) => {
@@ -326,16 +329,17 @@ fn has_timeout_long_passed(
     now: Timestamp,
 ) -> bool {
     let allowed = timeout * 2;
-    // The hook is never started after the start of the removal.
+    // `clone.prepare` never starts once the removal has started, so count from that time.
     if droplet.finishing().is_some_and(|removal| elapsed(removal.at, now) > allowed) {
         return true;
     }
-    // A recovery may have run the hook just now, however old the addition is.
+    // While the clone is unprepared, a recovery may have just run the hook again, however old the
+    // addition is.
     if droplet.has_tag(UNPREPARED_TAG) {
         return false;
     }
 
-    // The hook waits for the boot, for a login and for cloud-init.
+    // Before the hook starts, the addition waits for the boot, for a login and for cloud-init.
     let login_limit = timeout;
     let cloud_init_limit = timeout.max(spec.timing.boot);
     let latest_start = spec.timing.boot + login_limit + cloud_init_limit;
@@ -362,8 +366,8 @@ async fn report_idle(
     let Some(operation) = droplet.finishing() else { return Ok(DrainAnswer::Busy) };
 
     if droplet.draining().is_none() {
-        // A droplet that is off takes jobs again if it is powered on, so its report is dated as
-        // expired.
+        // A droplet that is off takes jobs again if it is powered on. Give its idle report a date
+        // that has already expired, so that the report does not count once the droplet runs.
         let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { answered_at };
         cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
     }

@@ -1,7 +1,8 @@
-//! Removes one clone: mark as draining, take its work away, shut down, delete. It ends as gone, or
-//! as finishing if it may have jobs. Until the shutdown, a clone gets work again if it turns out to
-//! be needed, or if a person asks for that. After that the removal always continues: if it is
-//! interrupted, the draining tag leads to the clone.
+//! Removes one clone: mark as draining, take its work away, shut down, delete. A queue worker that
+//! may have jobs is only marked as finishing, and is removed later. Until the shutdown, a clone
+//! gets work again if it turns out to be needed, or if a person asks for that. From the shutdown
+//! on, the removal always continues. If it is interrupted, a recovery finds the clone by its
+//! draining tag.
 //!
 //! While most droplets fail the health check, automatic removals stop. Three kinds of clones still
 //! leave: one that was only added to test the check and never passed it, those that a release has
@@ -123,7 +124,8 @@ pub struct Removal<'a> {
     cluster_kind: ClusterKind,
     /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
-    /// Why the cluster needs another clone of the same scale-down, once that has turned out.
+    /// The refusal that has kept another clone of the same scale-down, because the cluster needs
+    /// that clone. Once it is set, this clone is kept too.
     needs_clones: Option<&'a OnceLock<Refusal>>,
     /// Remarks for the result, such as a shutdown that was cut short.
     remarks: Vec<String>,
@@ -142,7 +144,8 @@ impl<'a> Removal<'a> {
         }
     }
 
-    /// Also keeps the clone if this refusal is set before its shutdown.
+    /// Makes the removal keep its clone if `needs_clones` is set before the shutdown. A scale-down
+    /// sets it when one of its other clones turns out to be needed.
     pub fn unless(self, needs_clones: &'a OnceLock<Refusal>) -> Self {
         Self { needs_clones: Some(needs_clones), ..self }
     }
@@ -230,7 +233,8 @@ impl<'a> Removal<'a> {
         };
         let mut end = self.taken_back();
         if let Err(stop) = balancer::restore(work, place, &droplet).await {
-            // Protect the clone, or the next scale-down would choose it first: it gets no requests.
+            // The clone gets no requests, so the next scale-down would choose it first. Protect it
+            // against that.
             if outside::protect(work, clone.id).await.is_err() {
                 return Err(explain(stop));
             }
@@ -291,7 +295,8 @@ impl<'a> Removal<'a> {
         self.cluster_kind.withdraw(self).await.map(Some)
     }
 
-    /// Refuses if the clone turns out to be needed before it is shut down.
+    /// Drains, shuts down and deletes the clone. Refuses if the clone turns out to be needed before
+    /// the shutdown.
     async fn drain_and_delete(
         &mut self,
         place: Option<&FormerPlace>,
@@ -354,8 +359,8 @@ impl<'a> Removal<'a> {
     }
 
     /// Ends the removal early, and returns `stop` with a sentence about the state of the clone. A
-    /// clone that was changed manually is left as it is; any other gets work again. If that fails
-    /// it keeps its draining tag.
+    /// clone that was changed manually is left as it is. Any other clone is put back into service,
+    /// and keeps its draining tag if that fails.
     async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
         if let Err(lock_lost) = work.run.lock.check().await {

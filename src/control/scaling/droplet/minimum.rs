@@ -34,8 +34,8 @@ impl Removal<'_> {
             || may_serve(member, observation, &self.work.run.spec)
     }
 
-    /// Reads the cluster again while a recovery lacks the health checks. Without them, it is not
-    /// known whether the clone can be spared.
+    /// Repeats the read of the cluster until it includes the health checks, which a recovery's
+    /// reads may omit. Without them, it is unknown whether the clone can be spared.
     pub async fn require_health(
         &self,
         mut observation: Arc<Observation>,
@@ -112,15 +112,15 @@ impl Removal<'_> {
 pub fn may_serve(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     let droplet = &member.droplet;
 
-    // A queue worker that cannot be reached may well be working. It only gets `failing_since` when
-    // the fault has lasted.
+    // A queue worker that cannot be reached may well be working. It only counts as failing once the
+    // fault has lasted, which sets `failing_since`.
     let is_briefly_unreachable = spec.has_own_checks() && member.failing_since.is_none();
     let is_failing = member.health == Health::Unhealthy && !is_briefly_unreachable;
     if is_failing || droplet.finishing().is_some() {
         return false;
     }
 
-    // Lists are updated late, so the load balancer's own list counts as well.
+    // The list of droplets is updated late, so also check the load balancer's own list of members.
     let balancer = observation.load_balancer.as_ref();
     let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
     let joins_after_boot = match balancer.map(|balancer| &balancer.membership) {

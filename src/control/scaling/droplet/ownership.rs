@@ -20,8 +20,8 @@ pub struct TaggedClone {
     pub tag: String,
     /// The time in the tag.
     pub since: Timestamp,
-    /// True if the clone is still ours without the cluster's tag. If the load balancer selects by
-    /// that tag, detaching a clone removes it.
+    /// True if the clone is still ours without the cluster's tag. If the load balancer selects
+    /// droplets by that tag, detaching the clone removes the tag.
     pub may_lack_cluster_tag: bool,
 }
 
@@ -51,8 +51,9 @@ impl TaggedClone {
         OperationTag::parse_adding(&self.tag).is_some()
     }
 
-    /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation
-    /// has ended already: lists are updated late.
+    /// Reads a clone that is being added. Refuses if a person has removed its ownership tag, or if
+    /// it has lost the tag of this addition. A stale list can show an addition that has already
+    /// ended.
     pub async fn require_ours(
         &self,
         work: &DropletWork<'_>,
@@ -115,8 +116,8 @@ impl TaggedClone {
         Err(Refusal::NotRemovable { name: droplet.name.clone(), why })
     }
 
-    /// Removes the pending tag. If one request created two droplets, the tag is the only trace of
-    /// the other one and stays.
+    /// Deletes the pending tag. If one request has created two droplets, only this clone is
+    /// untagged, because a recovery needs the tag to find the other droplet.
     pub async fn delete_pending_tag(&self, work: &DropletWork<'_>) {
         let tagged = work.run.cloud.droplets(&self.tag).await;
         if tagged.is_ok_and(|droplets| droplets.iter().all(|droplet| droplet.id == self.id)) {

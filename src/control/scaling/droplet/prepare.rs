@@ -15,10 +15,11 @@
 //!    SSH, because the run may outlive its connection and start jobs later. A worker with this tag
 //!    counts as busy for as long as the droplet has a run with that nonce (`jobs::drain`).
 //!
-//! They end in the opposite order. The third tag is deleted when every run is known to have ended.
-//! The second is removed when the hook has succeeded, and only then is the clone checked and given
-//! requests. The first stays. It starts with the hook's timeout, and the end of an operation
-//! replaces that with the measured time, writing the new tag before it deletes the old one.
+//! The tags are removed in the opposite order. The third is deleted when every run is known to have
+//! ended. The second is removed when the hook has succeeded, and only then is the clone checked and
+//! given requests. The first stays, and its `<seconds>` are the hook's timeout at first. The end of
+//! an operation replaces them with the measured time, and writes the new tag before it deletes the
+//! old one.
 
 use std::time::Duration;
 
@@ -39,7 +40,8 @@ use crate::util::advice::dropscale;
 /// but a hook that always ends its own connection fails after the last one.
 const PAUSES_S: [u64; 5] = [2, 4, 15, 45, 90];
 
-/// What `ssh` says when it cannot log in, and what that means for a program on this machine.
+/// What `ssh` prints when it cannot log in, and the advice to give if a hook that runs on this
+/// machine has printed that.
 const CAUSES_IN_OUTPUT: [(&str, &str); 2] = [
     (
         "Permission denied (publickey",
@@ -61,7 +63,8 @@ pub async fn prepare(
         return Err(failed(droplet, "`clone.prepare` is not set on this machine"));
     };
     // The pending tag identifies the hook's runs, because it is the same for every machine that
-    // continues this addition. Only a clone that was handed over gets a new one.
+    // continues this addition. The tag only changes if an operation has ended while DigitalOcean
+    // was still creating the clone.
     let addition = OperationTag::parse_pending(&clone.tag)
         .unwrap_or_else(|| work.run.operation_tag(work.index));
     let preparing = Preparing { work, droplet, preparation, addition };
@@ -140,7 +143,8 @@ impl Preparing<'_> {
             return Ok(self.run_once().await);
         }
 
-        // The run of a killed process may hang, so the first attempt does not wait for it.
+        // A killed dropscale process may have left the hook running on the droplet. That run may
+        // hang, so the first attempt does not wait for it.
         let mut earlier_run = self.ask_for_earlier_run().await?;
         for pause_s in PAUSES_S {
             let deadline = Instant::now() + self.preparation.timeout;
@@ -165,8 +169,8 @@ impl Preparing<'_> {
         self.work.run.hooks.run_for(call).await
     }
 
-    /// Runs the hook once. A queue worker has the preparing tag for as long as a run may start its
-    /// jobs.
+    /// Runs the hook once. A queue worker gets the preparing tag first, and keeps it until no run
+    /// of the hook can be left that could start its jobs.
     async fn run_marked(&self, earlier_run: EarlierRun) -> Result<HookEnd, OperationError> {
         let work = self.work;
         if matches!(ClusterKind::of(&work.run.spec), ClusterKind::Balancer) {

@@ -2,13 +2,13 @@
 //!
 //! While a new clone is checked, the hook also runs on the *reference droplets*: a few droplets
 //! that already serve. If it never passes for any of them, its failure says nothing about the
-//! clone. A clone of autoscaling or of a rollback then joins unchecked, and
-//! `controller::hook_watch` repeats the hook on it. Any other clone fails, because a person reads
-//! that result.
+//! clone. A clone that autoscaling or a rollback has added then joins unchecked, and
+//! `controller::hook_watch` repeats the hook on it. Any other clone fails, because a person has
+//! asked for it and will see the failure.
 //!
-//! The reference droplets are asked from the start, because the clone's application may take the
-//! database's last connections. They are asked again and again, because an overloaded droplet only
-//! passes now and then.
+//! The hook runs on the reference droplets from the start, because the clone's application may
+//! later take the database's last connections and make them fail too. It runs repeatedly, because
+//! an overloaded droplet only passes now and then.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -44,7 +44,8 @@ pub struct ReferenceDroplets {
 }
 
 impl ReferenceDroplets {
-    /// Returns true if a clone has failed the hook, and that says nothing about its version.
+    /// Returns true if a clone has failed `clone.check` while the reference droplets failed it too.
+    /// Such a failure says nothing about the clone's version.
     pub fn have_excused_clone(&self) -> bool {
         self.has_excused_clone.load(Ordering::Relaxed)
     }
@@ -61,7 +62,8 @@ impl ReferenceDroplets {
     }
 }
 
-/// Like [`check::wait_for_check`], but a clone that cannot be reached may go on unchecked.
+/// Like [`check::wait_for_check`], but a clone that cannot be reached may join unchecked if
+/// `clone.check` also fails on the reference droplets.
 pub async fn wait_for_login(
     work: &DropletWork<'_>,
     clone: &Droplet,
@@ -136,8 +138,9 @@ async fn ask(run: &Run, reference: &Droplet) {
     }
 }
 
-/// Returns a remark if a clone that has failed the hook may join unchecked, and otherwise its
-/// failure.
+/// Decides whether a clone that has failed `clone.check` may join anyway, because the reference
+/// droplets fail it too. If so, tags the clone as unchecked and returns a remark. Otherwise returns
+/// the failure.
 async fn excuse(
     work: &DropletWork<'_>,
     clone: &Droplet,

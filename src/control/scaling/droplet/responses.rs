@@ -1,6 +1,6 @@
-//! Lets a command fail if server errors rise with the droplets that it has put back. An operation
-//! that was started in the interface does not wait for that, because the screen shows the errors
-//! anyway.
+//! Makes a command fail if server errors rise after it has put droplets back into service. An
+//! operation that was started in the interface does not wait for the error counts, because the
+//! screen shows them anyway.
 
 use tokio::time::timeout;
 
@@ -26,7 +26,8 @@ pub async fn watch_responses(
         return Ok(None);
     }
 
-    // A reboot still has its lock, and only gives it up if there is something to wait for.
+    // A reboot still has its lock here, and the wait below releases it. Read once first, so that
+    // the lock stays if there is nothing to wait for.
     let first_read = timeout(run.spec.timing.step_poll, read(&mut watch, work, observation));
     if let Ok(Reading::Fine | Reading::Unknown) = Box::pin(first_read).await {
         return Ok(remark(&watch));
@@ -62,14 +63,15 @@ async fn wait_for_result(
     };
 
     let current = work.read_cluster().await;
-    // If the cluster cannot be read, the errors are still the more important news.
+    // Report the server errors even if this read has failed, because they matter more.
     if has_failed {
         let text = watch.describe_failure(observation, current.as_deref().ok());
         return Err(OperationError::failed(FailureClass::Health, text));
     }
     match watch.describe_departure(&*current?) {
         Some(text) => {
-            // The newest sample can be fine only because the suspect has left.
+            // The newest sample may only be fine because the droplet that caused the errors no
+            // longer serves.
             if watch.has_seen_rise() {
                 work.run.checkpoint.set_server_errors(ServerErrors::Risen);
             }

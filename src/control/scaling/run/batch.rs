@@ -1,5 +1,6 @@
-//! Keeps the work on many clones within the request limits: they poll less often, and those of a
-//! release start one after another to leave requests for scaling. `reader` lets them share responses.
+//! Keeps an operation on many clones within the API's request limits. The clones poll less often,
+//! and those of a release start one after another, to leave requests for scaling. `reader` lets the
+//! clones share responses.
 
 use std::time::Duration;
 

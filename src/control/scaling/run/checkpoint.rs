@@ -1,5 +1,6 @@
-//! Guards what is true if the operation ends at this moment. A stop drops the operation's future at
-//! any `await`, so steps note here beforehand what the scaler has to clean up and report.
+//! Records what the operation would leave behind if it ended at this moment. A stop drops the
+//! operation's future at any `await`, so steps note here beforehand what the scaler has to clean up
+//! and report.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -23,7 +24,8 @@ pub enum Leftover {
     Visible,
 }
 
-/// An `index` is the position of a droplet in the operation.
+/// What to clean up and report if the operation ends now. An `index` is the position of a droplet
+/// in the operation.
 #[derive(Default)]
 pub struct Checkpoint {
     leftovers: Mutex<BTreeMap<usize, Leftover>>,

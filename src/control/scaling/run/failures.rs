@@ -1,4 +1,4 @@
-//! Guards what has gone wrong so far. At the end of the operation, `backoff` turns that into the
+//! Collects the failures of an operation. When the operation ends, `backoff` turns them into the
 //! delay before the next attempt.
 
 use std::sync::atomic::{AtomicBool, Ordering};

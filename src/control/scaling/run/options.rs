@@ -21,7 +21,8 @@ pub enum Reads {
     Droplets,
     /// Also the health checks, which say whether a droplet can be spared.
     Health,
-    /// Like `Health`, but the health checks are optional, so that their outage stops no addition.
+    /// Like `Health`, but the read succeeds without the health checks, so that an addition can
+    /// continue while they are unavailable.
     HealthIfPossible,
     /// Like `Health`, but waits for new queue workers that cannot be reached yet, because the
     /// verdict of a release depends on them.

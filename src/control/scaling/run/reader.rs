@@ -1,5 +1,6 @@
-//! Guards what an operation has read of its cluster. Only one read of the cluster runs at a time, and
-//! clones share the responses, so that many clones need few more requests than one.
+//! Reads the cluster for an operation, and keeps the last result. Only one read of the cluster runs
+//! at a time, and clones share the responses, so that many clones need hardly more requests than
+//! one.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -161,7 +162,8 @@ impl DropletWork<'_> {
         })
     }
 
-    /// Reads the cluster until its list, which is updated late, shows a change.
+    /// Reads the cluster until `is_current` accepts the observation, because the list of droplets
+    /// is updated late. Fails after `timing.attach`.
     pub async fn read_cluster_until(
         &self,
         is_current: impl Fn(&Observation) -> bool,
@@ -218,9 +220,10 @@ struct SharedList {
     ids: Option<Vec<DropletId>>,
 }
 
-/// Returns true if a shared list that is younger than `max_age` has this clone of a batch, which
-/// then needs no request of its own. Also returns true while the API fails, because further
-/// requests would not help.
+/// Returns true if a clone needs no request of its own to check that it still exists. In an
+/// operation on many clones, that is so if their shared list, which is at most `max_age` old, has
+/// the clone. Also returns true if that list cannot be read, because further requests would not
+/// help.
 pub(super) async fn is_listed(work: &DropletWork<'_>, id: DropletId, max_age: Duration) -> bool {
     if !batch::is_in_batch(work.run) {
         return false;

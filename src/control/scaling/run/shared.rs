@@ -1,4 +1,4 @@
-//! Guards the steps that the clones of an operation take in turn, or once for all of them.
+//! The state for steps that the clones of an operation take in turn, or once for all of them.
 
 use std::sync::Mutex;
 use std::time::Duration;

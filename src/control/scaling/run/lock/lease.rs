@@ -9,8 +9,8 @@
 //! Machines can disagree about the base droplet, so locks, cooldown tags and pauses count on every
 //! droplet, and a clone that has one is not removed.
 //!
-//! The load balancer offers no proof that a response is current, so an operation that has changed
-//! it keeps the lock until its responses agree.
+//! Nothing in a load balancer's response proves that it is current. So an operation that has
+//! changed the load balancer keeps the lock until no response can show the previous members.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -41,9 +41,10 @@ type RetryReporter<'a> = &'a (dyn Fn(&CloudError) + Sync);
 /// The locks of others that keep a lock from being acquired.
 pub(super) enum Rivals {
     All,
-    /// All locks that are not open.
+    /// All locks except open ones, whose operations only wait and let urgent work run.
     Closed,
-    /// All but the first lock of the same operation, which has this nonce.
+    /// All locks except the one with this nonce. An operation's second lock uses this to ignore the
+    /// operation's first lock.
     AllBut(Nonce),
 }
 
@@ -151,8 +152,9 @@ impl Lease {
         lock.nonce == written.lock.nonce && lock.at >= written.first_at
     }
 
-    /// Returns true for the locks of this operation, and for the open lock that it runs beside. Any
-    /// other lock has lost against this one, and is about to be withdrawn.
+    /// Returns true for this lock, and for the locks that it tolerated when it was acquired, such
+    /// as that of an operation that only waits. Any other lock has lost against this one, and is
+    /// about to be withdrawn.
     pub(super) fn coexists_with(&self, lock: &Lock) -> bool {
         let written = self.written();
         lock.nonce == written.lock.nonce || written.neighbours.contains(&lock.nonce)
@@ -221,8 +223,8 @@ impl Lease {
 
             if !has_seen_our_lock && base.has_tag(&our_tag) {
                 has_seen_our_lock = true;
-                // The API's lag passes twice: until another controller sees our lock, and until we
-                // see its withdrawal.
+                // Allow for the API's lag twice: once until another controller sees our lock, and
+                // once until we see that it has withdrawn its own.
                 let lag = started_at.elapsed();
                 deadline += lag * 2;
             }
@@ -291,8 +293,8 @@ impl Lease {
         ))
     }
 
-    /// The age by the server's clock or by this machine's, whichever is greater. A lock from the
-    /// future was written with a wrong clock and is worth nothing.
+    /// Returns the lock's age by the server's clock or by this machine's, whichever is greater. A
+    /// lock that is dated in the future was written with a wrong clock, and counts as expired.
     fn age(&self) -> Duration {
         let now = self.cloud.clock().now();
         let written = self.written();

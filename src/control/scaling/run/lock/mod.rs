@@ -47,11 +47,13 @@ pub struct ClusterLock {
     cloud: Arc<ConsistentCloud>,
     /// Set once the operation has something to change.
     first: OnceLock<Lease>,
-    /// Set once the first lock has been open, and the operation has tried to close it.
+    /// The lock that permits changes after the first one has been opened to other operations. Set
+    /// when the operation first tries to take it.
     second: OnceLock<Lease>,
     open: OpenLock,
     preemption: Preemption,
-    /// Set once the operation has tried to give up the lock, which all of its droplets wait for.
+    /// Set once the operation has tried to give up the lock. It only tries once, and the work on
+    /// all of its droplets waits for that attempt.
     giving_up: OnceCell<()>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     given_up: CancellationToken,
@@ -121,8 +123,9 @@ impl ClusterLock {
         self.second.get().into_iter().chain(self.first.get())
     }
 
-    /// With stale reads, each renewal holds up the next read for one lag. Two locks that took turns
-    /// would hold up nearly every read, so they are renewed together.
+    /// Renews the operation's locks. If reads are stale, each renewal delays the next read until
+    /// the API shows the new tag. Two locks that were renewed at different times would delay nearly
+    /// every read, so they are then renewed together.
     async fn renew(&self) {
         if self.cloud.lag().is_zero() {
             join_all(self.leases().map(Lease::renew)).await;
@@ -163,12 +166,14 @@ pub async fn keep(run: &Run, mut ended: oneshot::Receiver<()>) {
     }
 }
 
-/// Gives up the lock, and leaves a reservation instead. If that cannot be written, the lock stays,
-/// unless new clones need it to join. The operation may only read afterwards.
+/// Gives up the lock, and leaves a reservation tag that keeps scale-downs away from the operation's
+/// droplets. The operation may only read afterwards. If the reservation cannot be written, the lock
+/// stays, unless new clones need the lock to join.
 async fn give_up(run: &Run) {
     let give_up = || async {
         let has_new_clones = run.reader.last().await.is_some_and(|it| it.is_trying_clone());
-        // A reservation on the base droplet opens the lock, so the load balancer has to settle first.
+        // A reservation on the base droplet lets other operations start. So first wait until no
+        // response can show the load balancer's previous members.
         run.start().noting_delay(run.cloud.settle_load_balancer()).await;
         let is_reserved = reservation::renew(run).await;
         if is_reserved || has_new_clones {

@@ -1,5 +1,5 @@
-//! Opens the lock while all droplets of an operation only wait, so that `detach` and autoscaling's
-//! additions can run meanwhile (see `cluster::open_lock`).
+//! Opens the lock while all droplets of an operation only wait. An *open* lock stays on the base
+//! droplet, but lets `detach` and autoscaling's additions run (see `cluster::open_lock`).
 //!
 //! A lock that was open never permits a change again, because others may still see it as open. After
 //! each wait, the operation competes for a second lock like any other, and releases that one for its
@@ -32,8 +32,9 @@ use crate::model::cluster::{
 /// How often the operation's own progress is checked. A shorter wait does not open the lock.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A wait only opens the lock once it has lasted this many times the lag of reads. Others see the
-/// open lock one lag later, and closing it takes another one.
+/// A wait only opens the lock once it has lasted this many times the delay with which the API shows
+/// a write. Opening is not worthwhile for a shorter wait: others need one such delay to see the
+/// open lock, and closing it takes another.
 const LAGS_BEFORE_OPENING: u32 = 2;
 
 /// Which lock permits the changes of an operation.
@@ -66,8 +67,8 @@ impl ClusterLock {
         self.access() == Access::None
     }
 
-    /// Returns true if others may have changed the cluster since the operation was planned. Its last
-    /// observation then shows their changes.
+    /// Returns true if the lock was open and is closed again. Others may then have changed the
+    /// cluster since the operation was planned, and the last observation shows their changes.
     pub fn is_closed_again(&self) -> bool {
         self.access() == Access::SecondLock
     }
@@ -94,7 +95,8 @@ impl DropletWork<'_> {
         result
     }
 
-    /// Takes the second lock if the first one is open. It stays closed while the guard lives.
+    /// Ends the time in which others may change the cluster, by taking the second lock if the first
+    /// one is open. The lock cannot open again while the returned guard lives.
     pub async fn close_lock(&self) -> Result<AsyncMutexGuard<'_, ()>, OperationError> {
         let run = self.run;
         let guard = run.lock.open.switching.lock().await;
@@ -119,9 +121,10 @@ impl DropletWork<'_> {
         Ok(guard)
     }
 
-    /// Acquires the second lock once no operation runs beside the open one, and returns the tags of
-    /// the base droplet. Meanwhile it asks for the lock as a person does, so that an addition steps
-    /// aside. The caller has to delete the tags in `requests`.
+    /// Acquires the second lock once no other operation is running, and returns the tags of the
+    /// base droplet. While it waits, it writes the same request for the lock as a person's command,
+    /// so that autoscaling's addition ends early. The caller has to delete these tags, which are
+    /// added to `requests`.
     async fn acquire_in_turn(
         &self,
         second: &Lease,
@@ -145,8 +148,8 @@ impl DropletWork<'_> {
                     next_request = Instant::now() + LockRequest::LIFETIME / 3;
                 }
             } else {
-                // Renew now, because a renewal during the acquisition would delay its reads by
-                // another lag.
+                // Renew now, because a renewal during the acquisition would make its reads wait
+                // until the API shows that write too.
                 run.lock.renew().await;
                 let error = match self.noting_delay(second.acquire_again(&report)).await {
                     Ok(tags) => return Ok(tags),
@@ -216,14 +219,16 @@ async fn forget_undone_writes(run: &Run, second: &Lease) {
 }
 
 /// Returns true if the lock may open while the operation waits for its new clones. Autoscaling's
-/// additions and recoveries hand their clones over instead, since no tag says which ones are theirs.
+/// additions and recoveries end early instead, and leave their clones to a later operation, because
+/// no tag says which clones are theirs.
 pub(super) fn opens_for_new_clones(run: &Run) -> bool {
     matches!(run.operation.kind(), Kind::Up | Kind::ReleaseStep)
         && !run.operation.passes_open_lock()
 }
 
-/// Returns true if a recovery continues this clone of a release. Its lock may open, because
-/// `detach` does not preempt such a recovery, and no other operation continues the clone meanwhile.
+/// Returns true if this operation is a recovery, and the clone was added by a release. Such a
+/// recovery may open its lock: it does not end early for `detach`, and no other operation continues
+/// the clone meanwhile.
 pub(super) async fn continues_successor(run: &Run, id: DropletId) -> bool {
     if run.operation.kind() != Kind::Recover {
         return false;
@@ -311,9 +316,9 @@ fn all_wait_since(run: &Run) -> Option<Instant> {
     })
 }
 
-/// Deletes the expired locks, such as that of a killed command, and returns true if that fails. If
-/// locks cannot be deleted, this one must stay closed, because every further lock would stay too,
-/// and hold up everyone for five minutes.
+/// Tests whether locks can be deleted, by deleting the expired ones, such as that of a killed
+/// command. Returns true if that fails. The lock must then stay closed, because each further lock
+/// could not be deleted either, and would block everyone for five minutes.
 async fn do_locks_stay(run: &Run) -> bool {
     let Some(seen) = run.reader.last().await else { return false };
     for expired in seen.locks.iter().filter(|lock| lock.is_expired(seen.at)) {
@@ -326,8 +331,9 @@ async fn do_locks_stay(run: &Run) -> bool {
     false
 }
 
-/// Returns true if the control loop may go on to other work. It may not while a person can still
-/// extend or cancel this operation, or if another change follows it.
+/// Returns true if the control loop may start other work while this operation's lock is open. It
+/// may not while a person can still extend or cancel this operation, or if another change follows
+/// it.
 fn frees_its_caller(run: &Run) -> bool {
     match run.operation.kind() {
         Kind::Reboot | Kind::PowerCycle => true,

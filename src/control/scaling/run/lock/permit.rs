@@ -133,7 +133,8 @@ impl DropletWork<'_> {
         check: impl FnMut(Result<T, CloudError>) -> Result<Option<R>, CloudError>,
     ) -> Result<Option<R>, OperationError> {
         let lock = &self.run.lock;
-        // The lock cannot open while a droplet is busy, and `poll` checks its age before each request.
+        // One check is enough, because the lock only opens while all droplets wait, and this one is
+        // not waiting. `poll` checks the lock's age before each request.
         lock.require_closed()?;
         self.poll(timeout, move || request(Permit::new(lock)), check).await
     }

@@ -1,15 +1,15 @@
-//! Lets a person preempt autoscaling's addition, which messages call "stepping aside". Nearly all of an
-//! addition's time goes into two waits, for DigitalOcean's creation and for the health check. Once
-//! every clone is in one of them, the operation hands its clones over as if they were slow, and ends.
-//! A clone of an earlier addition that is ready to join also preempts it, and a rollback preempts a
-//! release.
+//! Lets a person preempt autoscaling's addition, which messages call "stepping aside". Nearly all
+//! of an addition's time goes into two waits, for DigitalOcean's creation and for the health check.
+//! Once every clone is in one of these waits, the operation can end early and leave its clones to a
+//! later operation. A clone of an earlier addition that is ready to join also preempts an addition,
+//! and a rollback preempts a release.
 //!
-//! `Change::urgency` says which changes go first. A command asks for the lock in
-//! `worker::driver::urgent`, with a `LockRequest` tag, and the interface in
+//! `Change::urgency` says which changes go first. A command asks for the lock with a `LockRequest`
+//! tag, in `worker::driver::urgent`. The interface asks for it in
 //! `worker::control_loop::cluster_task::waiting`. Afterwards, a recovery continues each clone from
 //! its `Handover`. That recovery needs the lock, and so does a new addition. So `attach` and
-//! `power-on` give it up before they wait for their droplet, and only leave a `Reservation` on
-//! their droplet.
+//! `power-on` give up the lock before they wait for their droplet, and only leave a `Reservation`
+//! on the droplet.
 //!
 //! While a person's request for the lock lasts, autoscaling starts no operation, except beside an
 //! open lock that the person has to wait for anyway. While a rollback's request lasts, neither a
@@ -40,7 +40,8 @@ use crate::model::policy::{Holder, Refusal};
 /// How often to check the base droplet for a waiting person, in multiples of `step_poll`.
 const READ_POLLS: u32 = 2;
 
-/// How often the operation's own progress is checked while a person waits here. That takes no request.
+/// How often the operation's own progress is checked while a person's change waits in this process.
+/// That check needs no API request.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The urgency of the most urgent change that waits in this process. The control loop shares it
@@ -206,8 +207,8 @@ async fn wait_until_lock_is_needed(run: &Run) -> Waiter {
     }
 }
 
-/// Returns the clones that have no result yet, if all of them are in a wait that can be handed
-/// over.
+/// Returns the clones that have no result yet, if all of them are in a wait that a later operation
+/// can continue.
 fn clones_in_waits(run: &Run) -> Option<Vec<DropletId>> {
     let open =
         run.progress.inspect(|state| state.clones.iter().filter(|it| it.outcome.is_none()).count());
@@ -226,8 +227,9 @@ async fn waits_elsewhere(run: &Run, needed: Urgency) -> bool {
     find_lock_request(run, &base.tags).is_some_and(|request| request.urgency >= needed)
 }
 
-/// Returns true if DigitalOcean has created a clone that an earlier addition has handed over. Only
-/// a recovery can attach that clone, so it would be idle until this addition has ended.
+/// Returns true if a clone has booted that an earlier addition left while DigitalOcean was still
+/// creating it. Only a recovery can attach that clone, and the recovery needs the lock, so the
+/// clone would be idle until this addition has ended.
 async fn holds_up_earlier_clone(run: &Run) -> bool {
     let Some(last) = run.reader.last().await else { return false };
     let is_addition = run.operation.kind() == Kind::Up;
@@ -243,7 +245,7 @@ async fn holds_up_earlier_clone(run: &Run) -> bool {
 }
 
 /// Returns a person's request for the lock. Its tag can expire before a stale response shows it, so
-/// a tag also counts if it was valid one lag ago.
+/// this extends the tag's lifetime by the delay with which the API shows writes.
 fn find_lock_request(run: &Run, base_tags: &[String]) -> Option<LockRequest> {
     let now = run.cloud.clock().now();
     let find = |at| LockRequest::find(&run.spec, base_tags, at);

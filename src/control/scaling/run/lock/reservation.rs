@@ -1,5 +1,6 @@
-//! The reservation of an operation, a tag that keeps scale-downs away from its droplets. On the base
-//! droplet, it also tells other machines that the lock with the same nonce is open.
+//! The reservation of an operation, a tag that keeps scale-downs away from its droplets. On the
+//! base droplet, the tag also tells other machines that the lock with the same nonce is open: its
+//! operation only waits, so urgent work may run.
 
 use crate::control::scaling::run::{Run, locked};
 use crate::io::cloud::Cloud;

@@ -117,10 +117,10 @@ fn remember_clones(run: &Run, plan: &Plan, observation: &Observation) {
     }
 }
 
-/// Returns true if a list shows all that earlier operations have written. This operation's lock
-/// alone does not prove that, because it may have been written shortly before another operation
-/// ended. So other locks have to be gone too, unless they outlast the longest lag, which proves
-/// that they came after ours.
+/// Returns true if a list shows everything that earlier operations have written. It is not enough
+/// that the list shows our lock, because we may have written that shortly before another operation
+/// ended. So competing locks have to be gone too. One that is still listed after the API's longest
+/// lag must have come after ours, and is ignored.
 pub(super) fn is_current(run: &Run, seen: &Observation, lease: &Lease, locked_at: Instant) -> bool {
     let is_alone = other_locks(run, lease, seen).iter().all(|lock| lock.is_expired(seen.at));
     seen.locks.iter().any(|lock| lease.is_shown_by(lock))

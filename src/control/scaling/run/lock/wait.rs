@@ -1,6 +1,6 @@
-//! Every wait for a boot, a hook or a health check goes through [`DropletWork::wait_on`]. It watches
-//! the droplet, because a person can delete that at any moment, and it makes its caller say what
-//! happens to the lock meanwhile.
+//! Every wait for a boot, a hook or a health check goes through [`DropletWork::wait_on`]. That
+//! function watches the droplet, because a person can delete the droplet at any moment. Its caller
+//! has to choose what happens to the lock during the wait.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -24,9 +24,9 @@ pub enum LockMode {
     KeepLock,
     /// `detach` and autoscaling's additions may run meanwhile.
     OpenLock,
-    /// The operation keeps the lock until it is preempted. The wait then ends with
-    /// `Outdated::Preempted`, and its caller leaves the droplet to a later operation. A person's
-    /// addition and a release also open the lock.
+    /// The operation keeps the lock until more urgent work needs it. The wait then ends with
+    /// `Outdated::Preempted`, and its caller leaves the droplet to a later operation. In a person's
+    /// addition and in a release, this mode also acts like `OpenLock`.
     HandOver,
     /// The operation releases the lock first, and may only read from then on.
     Unlock,
@@ -58,8 +58,9 @@ impl DropletWork<'_> {
         }
     }
 
-    /// Runs a wait with an open lock, and keeps watching the droplet while the lock closes. With
-    /// stale reads, closing takes a minute, and so does confirming a deletion, so the two overlap.
+    /// Runs a wait during which urgent work may run, and then locks the cluster again. With stale
+    /// reads, locking takes a minute, and so does confirming that the droplet was deleted. To save
+    /// time, the droplet is therefore also watched while the cluster is being locked.
     async fn wait_with_open_lock<T>(
         &self,
         droplet: DropletId,
@@ -134,7 +135,8 @@ impl Watch<'_> {
         self.wait_until_certain().await
     }
 
-    /// Waits until a missing droplet is found again, and fails if it is deleted.
+    /// If the API has answered with 404 for the droplet, waits until it shows the droplet again.
+    /// Fails if the droplet turns out to be deleted.
     async fn wait_until_certain(&mut self) -> Result<(), OperationError> {
         while let Some(since) = self.missing_since {
             if since.elapsed() > self.work.run.spec.timing.attach {

@@ -6,7 +6,8 @@ use crate::model::cluster::CooldownTag;
 use crate::model::policy::Refusal;
 
 /// Writes the cooldown tag. The predecessor of dropscale, `scale.go`, knows only this tag and no
-/// lock. So if another cooldown tag has appeared meanwhile, an automatic operation is refused.
+/// lock, so it may have started to scale meanwhile. An automatic operation is therefore refused if
+/// another cooldown tag has appeared.
 pub async fn start_cooldown(run: &Run) -> Result<(), OperationError> {
     let start = run.start();
     let Some(base) = run.lock.base() else { return Ok(()) };

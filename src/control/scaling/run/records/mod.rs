@@ -1,6 +1,6 @@
-//! Guards the tags from which other machines learn what an operation does: its work record, its
-//! scaling record and its cooldown tag. It remembers what was written, so that the end of the
-//! operation can complete or delete that.
+//! Writes the tags from which other machines learn what an operation does: its work record, its
+//! scaling record and its cooldown tag. This module remembers the tags, so that it can complete or
+//! delete them when the operation ends.
 //!
 //! The requests for a [`WorkRecord`] need no lock, because they change no droplet's service. They
 //! bypass the check for stale reads and have a short timeout, so that a failing API delays the
@@ -58,11 +58,13 @@ impl OperationRecords {
 struct StartedWork {
     record: WorkRecord,
     base: DropletId,
-    /// The tags of earlier operations on the base droplet, which leave it when this one ends.
+    /// The work records of earlier operations on the base droplet. They are taken off the droplet
+    /// when this operation ends.
     earlier_tags: Vec<String>,
 }
 
-/// Returns the tag of the scaling record for a plan. A second plan extends the first one.
+/// Returns the tag of the scaling record for a plan. If the operation has had an earlier plan, the
+/// new record is marked as a part of that first addition.
 pub fn scaling_tag(run: &Run, observation: &Observation, plan: &Plan) -> String {
     let first = run.records.scaling_record.get();
     let scaling_reason = match run.operation.explanation() {
@@ -152,7 +154,7 @@ fn task(run: &Run, droplets: &[DropletId], observation: &Observation) -> Option<
     puts_back.then_some(Task::Recover)
 }
 
-/// Returns the record with the result, if the start was recorded.
+/// Returns the operation's work record with its result, or `None` if no start was recorded.
 pub fn ended_record(run: &Run, outcome: &Outcome, is_stopped: bool) -> Option<WorkRecord> {
     let result = match outcome {
         Outcome::Done(_) if is_stopped && run.progress.inspect(OperationState::awaits_checks) => {

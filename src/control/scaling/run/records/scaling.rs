@@ -72,8 +72,8 @@ pub(super) fn find_continued(run: &Run, plan: &Plan, observation: &Observation) 
     }
 }
 
-/// Records the start of a scale-down. Its scaling record is on no droplet, so only this record
-/// tells other machines, or a later recovery, which clones belong to it.
+/// Records the start of a scale-down. The tag of its scaling record is not attached to any droplet,
+/// so only this work record tells other machines, or a later recovery, which clones are removed.
 pub async fn write_removal(run: &Run, clones: &[PlannedDroplet]) {
     let (Some(scaling), Some(first)) = (run.records.scaling_record.get(), clones.first()) else {
         return;
@@ -95,8 +95,9 @@ pub async fn write_removal(run: &Run, clones: &[PlannedDroplet]) {
     .await;
 }
 
-/// Returns the records of the clones that this operation has created, finished or given up. Any other
-/// failure is not final, because a recovery can still finish the work.
+/// Returns the work records of the clones that this operation has created, finished or given up. A
+/// clone whose work has failed in another way gets no result, because a recovery can still finish
+/// that work.
 pub fn scaling_results(run: &Run, outcome: &Outcome) -> Vec<WorkRecord> {
     let has_changed_nothing = run.checkpoint.has_changed_nothing();
     let is_scale_down = locked(&run.records.scaling_work).removal.is_some();
@@ -112,7 +113,8 @@ pub fn scaling_results(run: &Run, outcome: &Outcome) -> Vec<WorkRecord> {
             continue;
         };
         let end = result_of(run, index, clone, start.task).map(|result| WorkEnd { at, result });
-        // Record a clone that is left to a recovery, because a scale-down can remove it before that runs.
+        // Also record a new clone whose addition is unfinished. A scale-down can remove the clone
+        // before a recovery runs and records it.
         let is_left_behind = clone.droplet.is_some() && clone.has_entered(Phase::Create);
         if end.is_some() || is_left_behind {
             let droplets = Vec::from_iter(clone.droplet);
@@ -163,8 +165,8 @@ fn result_of(run: &Run, index: usize, clone: &CloneProgress, task: Task) -> Opti
     }
 }
 
-/// Writes the results, which replace the start of a scale-down if they cover all of its clones.
-/// Repeating that does no harm.
+/// Writes the records in `results`. If they cover all clones of a scale-down, deletes the record of
+/// its start. It is safe to call this twice.
 pub async fn write_scaling_results(run: &Run, results: &[WorkRecord]) {
     let prefix = &run.spec.clone_prefix;
     let has_changed_nothing = run.checkpoint.has_changed_nothing();
