@@ -43,7 +43,7 @@ pub fn operation_tags(droplet: &Droplet) -> impl Iterator<Item = &String> {
 }
 
 /// Removes the tags of unfinished operations, makes sure that they are gone, and only then adds the
-/// ownership tag. That tag must exist.
+/// ownership tag. The ownership tag must already exist in the account.
 pub async fn adopt(
     cloud: &dyn Cloud,
     spec: &ClusterSpec,

@@ -32,8 +32,9 @@ impl OperationState {
         self.ended_at = rest.ended_at;
     }
 
-    /// Sets the result of an addition that was handed over. `later` holds the operations that this
-    /// process has run since, and the observation shows what other processes have done.
+    /// Sets the final result of an addition that ended early and left its clones to later
+    /// operations. `later` holds the operations that this process has run since, and the
+    /// observation shows what other processes have done.
     pub(crate) fn conclude_addition(&mut self, later: Vec<Self>, observation: &Observation) {
         let awaited = self.on_their_way();
         let was_complete = self.outcome.as_ref().is_some_and(Outcome::is_done);

@@ -6,18 +6,20 @@ use super::run::lock::UrgentChange;
 use super::{ReversibleRemovals, WaitingResize};
 use crate::model::cluster::SeriesPosition;
 
-/// Lets the caller change, cancel or preempt a running operation. With the default, nothing does.
+/// Lets the caller change, cancel or preempt a running operation. The default handle is not
+/// connected to any caller, so the operation runs undisturbed.
 #[derive(Clone, Default)]
 pub struct OperationHandle {
     pub(crate) resize: WaitingResize,
     pub(crate) reversible: ReversibleRemovals,
     pub(crate) urgent: UrgentChange,
-    /// Cancelled once the caller may start other work, because the operation has released its lock
-    /// early, or has opened it and can no longer be changed.
+    /// Signals that the caller may start other work. Either the operation has released its lock
+    /// early, or it lets urgent work run while it waits (an open lock) and a person can no longer
+    /// extend or cancel it.
     pub(crate) unlocked: CancellationToken,
-    /// The place of the operation in its series.
+    /// The operation's position in its series, such as a reboot of several droplets in turn.
     pub(crate) position: Option<SeriesPosition>,
-    /// The name of the clone whose replacement the operation is a step of.
+    /// The name of the clone that is being replaced, if the operation is a step of a replacement.
     pub(crate) replaced: Option<String>,
 }
 

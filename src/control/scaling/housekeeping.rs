@@ -71,7 +71,8 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     }
     tags.extend(observation.obsolete_limit_tags(spec));
     tags.extend(observation.obsolete_detach_tags(spec));
-    // An earlier version of dropscale may have finished the release, and does not know these tags.
+    // No release is running, so its milestone tags can go. They are left over if an earlier version
+    // of dropscale, which does not know them, has finished the release.
     if observation.releasing.is_none() {
         tags.extend(observation.milestones(spec).map(|milestone| milestone.tag(prefix)));
     }
@@ -95,8 +96,9 @@ fn is_backoff_needed(backoff: &Backoff, observation: &Observation, spec: &Cluste
     if current != Some(backoff) {
         return false;
     }
-    // An ended backoff is kept for a while, because it counts the failures in a row. The next
-    // attempt can take longer than that to fail.
+    // An ended backoff is kept for a while, because it counts the failures in a row. It stays
+    // longer while a clone is being added, which can take more than `backoff_max` to fail, and
+    // while it shows that even a new queue worker has failed `clone.check`.
     elapsed(backoff.until, observation.at) <= longest
         || observation.is_trying_clone()
         || observation.is_check_suspect()
@@ -110,7 +112,8 @@ fn is_failure_needed(
     if observation.last_failure(record.work).as_ref() != Some(record) {
         return false;
     }
-    // A stale list may already show the record, but not yet the droplets that it is about.
+    // Keep a record at least until its delay ends, because a stale droplet list may already show
+    // the record, but not yet the droplets that it is about.
     record.until > observation.at
         || observation.current_failure(record.work, &spec.timing).is_some()
 }
@@ -127,7 +130,8 @@ fn expired_heartbeats(observation: &Observation, prefix: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns the last-check tags that interrupted removals have left on clones.
+/// Returns the tags that interrupted removals have left on clones during their last check before
+/// the deletion. Returns none while the cluster is locked, because a removal may be running.
 fn abandoned_last_checks(observation: &Observation) -> Vec<String> {
     if observation.lock().is_some() {
         return Vec::new();
@@ -180,7 +184,8 @@ pub fn unused_tags(
     let mut unused = Vec::new();
     for summary in all {
         let Some(tag) = Tag::of(prefix, &summary.name) else { continue };
-        // A droplet that has left the cluster can still have the tag of a last check or a reservation.
+        // Last-check and reservation tags can go even if a droplet has them, because a droplet that
+        // has left the cluster can still have one.
         let is_free = summary.droplets == 0
             || matches!(tag.value, TagValue::LastCheck(_) | TagValue::Reservation(_));
         if is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value, now, longest)

@@ -1,16 +1,18 @@
-//! The kinds of operations, with their properties and their words.
+//! The kinds of operations, with their properties and the texts that name them.
 
 use serde::{Serialize, Serializer};
 
 use super::Phase;
 use crate::model::policy::ScalingAction;
 
-/// What an operation does. Some kinds are only a part or a special case of another one, and are not
-/// equal to it. [`Self::whole`] returns that other kind.
+/// What an operation does. Some kinds are only a part or a special case of another kind: for
+/// example, `StartDraining` is a part of `Down`. `==` tells those two apart, so compare the results
+/// of [`Self::whole`] to treat them alike.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     Up,
-    /// A scale-up that has handed its clones over early, so that a person's change can go first.
+    /// A scale-up that has ended early, so that a person's change can go first. A later operation
+    /// finishes adding its clones.
     Preempted,
     Down,
     /// The first part of scaling down for queue workers, which leaves them to finish their jobs.
@@ -19,7 +21,7 @@ pub enum Kind {
     RemoveIdle,
     /// The replacement of a clone as a whole. Its operations are a scale-up and a scale-down.
     Replacement,
-    /// Like `Replacement`, for a clone that is out and gets no successor.
+    /// Like `Replacement`, for a detached clone that is deleted without a new clone in its place.
     Deletion,
     /// Finishes or undoes unfinished operations.
     Recover,
@@ -83,7 +85,8 @@ impl Kind {
         Self::Resume,
     ];
 
-    /// Returns the name in documents, metrics and stored files. A part has the key of the whole.
+    /// Returns the kind's name in documents, metrics and stored files. A part of another kind
+    /// shares that kind's name.
     pub fn key(self) -> &'static str {
         match self {
             Self::Up | Self::Preempted => "up",
@@ -104,7 +107,8 @@ impl Kind {
         }
     }
 
-    /// Reads a key from a file, unless only a later version knows it.
+    /// Parses a key from a stored file. Returns `None` for an unknown key, which a later version of
+    /// dropscale may have written.
     pub(crate) fn from_key(key: &str) -> Option<Self> {
         Self::WHOLE.into_iter().find(|kind| kind.key() == key)
     }
@@ -151,8 +155,8 @@ impl Kind {
         matches!(self, Self::Recover | Self::RemoveIdle)
     }
 
-    /// Returns true if a failure delays automatic operations, and a later operation finishes what
-    /// was left.
+    /// Returns true for the kinds that add or remove clones. Their failures start a backoff for
+    /// automatic operations, and a later operation finishes any work that they leave.
     pub(crate) fn is_scaling(self) -> bool {
         matches!(
             self.whole(),

@@ -1,6 +1,7 @@
-//! Deletes older snapshots at the end of a release. The cluster is locked, so the lists are at
-//! least as new as the lock. Only snapshots that the confirmed plan named are deleted. The start of
-//! the release records those in tags.
+//! Deletes older snapshots at the end of a release. The cluster is locked, so the lists of
+//! snapshots and their uses are at least as new as the lock. A snapshot is only deleted if the plan
+//! that the user confirmed has named it. Those snapshots are recorded in tags when the release
+//! starts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -122,7 +123,8 @@ impl Deletion<'_> {
         }
     }
 
-    /// Fails only for an error that would affect the other snapshots as well.
+    /// Handles the response to the deletion of one snapshot. Fails only for an error that would
+    /// affect the other snapshots as well.
     async fn handle_response(
         &mut self,
         snapshot: UnneededSnapshot,
@@ -144,7 +146,7 @@ impl Deletion<'_> {
         Ok(())
     }
 
-    /// Names the snapshots of the plan that stay after all.
+    /// Reports the snapshots that the confirmed plan named for deletion, but that have to be kept.
     fn report_kept(
         &mut self,
         uses: &SnapshotUses,
@@ -155,7 +157,8 @@ impl Deletion<'_> {
         for image in uses.snapshots.iter().filter(|image| approved.contains(&image.id)) {
             let is_due = due.iter().any(|snapshot| snapshot.image.id == image.id);
             if !is_due && !self.tried.contains(&image.id) {
-                // Later rounds must neither report nor delete it.
+                // Mark the snapshot as tried, so that later rounds neither report it again nor
+                // delete it.
                 self.tried.insert(image.id);
                 let why =
                     "it is needed by now, or this machine's `release.keep_snapshots` keeps it";

@@ -22,22 +22,22 @@ pub(crate) struct Outline {
     /// How the price changes. `None` for an operation that has no bearing on it.
     pub price: Option<String>,
     pub time: Option<String>,
-    /// What the sentence leaves out, but a person has to know. It follows the warnings of the plan.
+    /// Warnings about what the sentence leaves out. They are shown after the plan's own warnings.
     pub warnings: Vec<Advice>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum PlanLine {
     Plain(String),
-    /// A line that names remedies.
+    /// A line that suggests commands or keys to the user.
     Advice(Advice),
     /// The clones to add. `details` follows their names.
     Addition {
         names: Vec<String>,
         details: String,
     },
-    /// What is done to one droplet. `course` says how, and lacks its subject, so that several
-    /// droplets can share it: "leaves the load balancer first."
+    /// What is done to one droplet. `course` says how, as a sentence without its subject, so that
+    /// several droplets can share it. An example is "leaves the load balancer first."
     Droplet {
         action: String,
         course: String,

@@ -42,7 +42,8 @@ pub async fn write_release(
     Ok(number)
 }
 
-/// Replaces the request tag of each finished snapshot with a lasting proof that dropscale took it.
+/// For each snapshot that dropscale has requested and that now exists, replaces the request's tag
+/// with a permanent tag that proves that dropscale took the snapshot.
 async fn prove_snapshots(work: &DropletWork<'_>, tags: &[AccountTag], observation: &Observation) {
     let run = work.run;
     let prefix = &run.spec.clone_prefix;
@@ -84,7 +85,8 @@ async fn delete_superseded(run: &Run, tags: &[AccountTag], changes_version: bool
     for tag in tags {
         let is_release_backoff = Backoff::parse(&run.spec.release_prefix(), &tag.name).is_some();
         let is_scaling_backoff = Backoff::parse(prefix, &tag.name).is_some();
-        // Failures of scaling say nothing about another version.
+        // End the scaling backoff if the version in use changes, because clones of the new version
+        // may not fail in the same way.
         if is_release_backoff || (is_scaling_backoff && changes_version) {
             run.attempt(|permit| permit.delete_tag(&tag.name)).await;
         }
@@ -118,8 +120,8 @@ async fn archive_records(
     }
 }
 
-/// Writes which snapshots the confirmed plan has named. The tags have no effect until the release
-/// of this record is written, and none on any other release.
+/// Writes a tag for each snapshot that the confirmed plan has named for deletion. The tags only
+/// apply to the release of `record`, and have no effect until that release is written.
 pub async fn approve_deletions(
     work: &DropletWork<'_>,
     record: &ReleaseRecord,
@@ -148,7 +150,8 @@ pub async fn write_caveats(
     Ok(())
 }
 
-/// Writes a milestone of the running release, unless it has that already.
+/// Writes the tag for a milestone of the running release, unless the release has already reached
+/// that milestone.
 pub async fn write_milestone(
     work: &DropletWork<'_>,
     milestone: Milestone,
@@ -163,7 +166,8 @@ pub async fn write_milestone(
     work.tag(&tag.tag(&spec.clone_prefix), base).await
 }
 
-/// Adds to the record how long the release took, and whether its base droplet is meant to serve.
+/// Adds to the release's record how long the release took, and whether the base droplet is meant to
+/// return to the load balancer.
 pub async fn record_end(
     work: &DropletWork<'_>,
     rollout: &Rollout<'_>,
@@ -186,7 +190,8 @@ pub async fn record_end(
     Ok(())
 }
 
-/// Deletes the tags that only a running release needs. The release itself stays.
+/// Deletes the tags that only a running release needs. The `Release` tag stays, because it names
+/// the version in use.
 pub async fn end_release(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -213,8 +218,8 @@ pub async fn end_release(
     let releasing =
         tags.iter().filter(|tag| parse_releasing(prefix, &tag.name).is_some()).collect();
 
-    // Attached tags go last, and that of the running release last of all. After an interruption, it
-    // shows that there is still something to delete.
+    // Delete tags that are on a droplet after unused ones, and the tag of the running release last
+    // of all. After an interruption, that tag shows that the clean-up is unfinished.
     delete_attached_last(work, backoffs).await?;
     delete_attached_last(work, releasing).await
 }
@@ -238,8 +243,9 @@ fn is_approval(tag: &str, observation: &Observation, prefix: &str) -> bool {
     }
 }
 
-/// Returns true for the proof of a snapshot that is gone. The list could be stale, so the snapshot
-/// only counts as gone if the list has a later one.
+/// Returns true for a tag that proves that dropscale took a snapshot, if that snapshot is gone. The
+/// list of snapshots could be stale, so the snapshot only counts as gone if the list has a later
+/// one.
 fn is_obsolete_proof(tag: &str, observation: &Observation, prefix: &str) -> bool {
     SnapshotProof::parse(prefix, tag).is_some_and(|proof| {
         observation.image(proof.image).is_none()
@@ -247,8 +253,8 @@ fn is_obsolete_proof(tag: &str, observation: &Observation, prefix: &str) -> bool
     })
 }
 
-/// Deletes the tags that pair a new droplet with the one that it replaces, if `is_wanted` accepts
-/// the two, in that order.
+/// Deletes the tags that say which droplet a new clone replaces. Only the pairs for which
+/// `is_wanted(successor, predecessor)` returns true are affected.
 pub async fn unpair(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -300,7 +306,9 @@ fn is_abandoned(tag: &AccountTag, observation: &Observation, prefix: &str) -> bo
     let record = ReleaseRecord::parse(prefix, &tag.name);
 
     let Some(current) = &observation.release else {
-        // Any other tag may be all that is left of a lost release.
+        // The base droplet has no release, but it may have lost its tags. So only count what an
+        // interrupted start of the first release leaves behind: any other tag may be all that is
+        // left of a lost release.
         let is_first_canary = release.is_some_and(|release| observation.is_first_canary(&release));
         return is_first_canary || (record.is_some() && tag.is_attached);
     };

@@ -14,7 +14,8 @@ pub struct Resize {
     pub count: usize,
     /// The most clones that may be added, or exactly the clones that may be deleted.
     pub change: Change,
-    /// Limits that keep the number for a while. They are written when the addition starts.
+    /// Temporary limits that keep autoscaling from undoing the resize. They are written when the
+    /// addition starts.
     pub keep: Option<TemporaryLimits>,
 }
 
@@ -84,8 +85,8 @@ impl WaitingResize {
     }
 }
 
-/// Plans a resize. Refuses a removal that is only partly possible, because the person has not
-/// seen that result.
+/// Plans a resize. Refuses if only some of the confirmed clones can be removed, because the person
+/// has not confirmed the smaller removal.
 pub(super) fn plan_resize(
     run: &Run,
     resize: &Resize,
@@ -104,8 +105,9 @@ pub(super) fn plan_resize(
     Ok(plan)
 }
 
-/// Returns the final plan of a scaling. Call it directly before the work on the droplets
-/// starts, since a resize can no longer be withdrawn afterwards.
+/// Returns the final plan of a scale-up or scale-down, planned again if a person has confirmed a
+/// number of droplets. Call it directly before the work on the droplets starts, because the person
+/// can no longer withdraw a resize afterwards.
 pub(super) fn commit_to(
     run: &Run,
     plan: Plan,

@@ -56,10 +56,11 @@ pub(crate) enum OperationError {
 /// Why a confirmed number of droplets, or a decision, no longer applies.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Outdated {
-    /// Others have added the droplets.
+    /// Other operations have already added enough droplets to reach the confirmed number.
     #[error("the cluster has {} by now", plural(*size, "droplet"))]
     Reached { size: usize },
-    /// The confirmed change would lead to another number.
+    /// The cluster's size has changed, so the confirmed change would no longer lead to the
+    /// confirmed number.
     #[error(
         "the cluster has {} by now, so nothing was changed. Ask for the number again",
         plural(*size, "droplet")
@@ -70,7 +71,8 @@ pub(crate) enum Outdated {
     /// A person has cancelled the removal of the clone with this name.
     #[error("{0} was put back")]
     PutBack(String),
-    /// A series has started, which this text describes.
+    /// A series of operations has started, and keeps autoscaling from scaling down. The text
+    /// describes the series.
     #[error("{0}")]
     Reserved(String),
     /// A wait has ended early, because a person needs the lock.
@@ -121,7 +123,8 @@ impl OperationError {
         self
     }
 
-    /// Describes a failure for other machines. Its text is left out, because it can quote a hook.
+    /// Returns a failure in the form that is stored in tags for other machines, or `None` for a
+    /// refusal. The failure's text is left out, because it can quote a hook's output.
     pub(super) fn attempt(
         &self,
         step: FailedStep,
@@ -209,7 +212,8 @@ impl ResultText {
         let [singular, plural] = self.texts;
         let predicate = if names.len() > 1 { plural } else { singular };
         if predicate.is_empty() {
-            // These are whole sentences, which can contain commands.
+            // These results come from `Done::sentence`, so each name is a whole sentence. Keep it
+            // as `Advice`, because it can contain commands.
             return Advice::join(names.iter().copied(), ", ").then(version);
         }
         advise!("{}{version} {predicate}", Advice::names(names.iter().map(|name| name.plain())))
@@ -286,15 +290,18 @@ pub struct OperationEnd {
     pub(crate) has_judged: bool,
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
     pub(crate) has_kept_clone: bool,
-    /// Whether the operation handed its clones over to free the lock, and not because they were slow.
+    /// Whether the operation ended early because someone needed the lock, and left its clones to a
+    /// later operation. False if it only left them because they were slow.
     pub(crate) was_preempted: bool,
-    /// What the responses have shown, if the operation has read them.
+    /// Whether server errors have risen, if the operation has watched the load balancer's
+    /// responses.
     pub(crate) server_errors: Option<ServerErrors>,
 }
 
 impl OperationEnd {
-    /// Turns an interrupted check into a failure. The history reports the change as done, but a
-    /// script must not conclude that the droplet works.
+    /// Turns the outcome into a failure if the operation was interrupted while it checked its
+    /// droplets. The history reports the change as done, but a script must not conclude that the
+    /// droplets work.
     pub(crate) fn require_checks(&mut self) {
         if self.state.is_unchecked()
             && let Some(interruption) = self.errors.first()
@@ -313,7 +320,7 @@ impl OperationEnd {
         self.errors.iter().any(|error| error.has_class(FailureClass::Health))
     }
 
-    /// Returns true if nothing has gone wrong, but a person has taken back a removal.
+    /// Returns true if a person has cancelled a removal, and there is no other error.
     pub(crate) fn was_taken_back(&self) -> bool {
         let is_put_back = |error| matches!(error, &OperationError::Outdated(Outdated::PutBack(_)));
         !self.errors.is_empty() && self.errors.iter().all(is_put_back)
@@ -325,14 +332,14 @@ impl OperationEnd {
     }
 }
 
-/// Returns the first error that the token has caused.
+/// Returns the first API error that was caused by an invalid token or a missing permission.
 pub(super) fn find_denial(results: &[DropletResult]) -> Option<CloudError> {
     let errors = results.iter().filter_map(|result| result.as_ref().err());
     errors.filter_map(OperationError::cause).find(|cause| cause.is_unauthorized()).cloned()
 }
 
-/// The result for a droplet or for an operation on several droplets: it is done only if everything
-/// is.
+/// Combines the results for droplets into one outcome. It is `Done` if all of them have succeeded,
+/// `Refused` if all errors are refusals, and `Failed` otherwise.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
     let results: Vec<&DropletResult> = results.into_iter().collect();
     let text = describe_results(results.iter().copied());

@@ -36,7 +36,8 @@ impl ReversibleRemovals {
         self.decide(id, Reversal::TooLate) != Some(Reversal::Requested)
     }
 
-    /// Refuses further requests for a clone whose removal has ended before its shutdown.
+    /// Forgets a removal that has ended before the clone's shutdown, so that later requests to
+    /// cancel it are refused.
     pub(super) fn end(&self, id: DropletId) {
         self.0.send_modify(|removals| {
             if removals.get(&id) != Some(&Reversal::TooLate) {

@@ -30,7 +30,8 @@ impl Kind {
     pub(crate) fn expected_duration(self, timing: &Timing) -> Duration {
         let phases: Duration = self.phases().iter().map(|phase| phase.expected(timing)).sum();
         if matches!(self, Kind::Attach | Kind::PowerOn) {
-            // The first new result of the health check comes after half a step on average.
+            // These also wait for a new health result, which takes half a metrics interval on
+            // average.
             return phases + timing.metrics_step / 2;
         }
         phases
@@ -86,7 +87,7 @@ impl OperationState {
             steps.push(DropletStep { state, word });
         }
 
-        // A phase outside of the plan cleans up after a failed step.
+        // Also show a running phase that is not in the plan, which cleans up after a failed step.
         if let Some(phase) = current
             && !matches!(phase, Phase::Lock | Phase::Cleanup)
             && !planned.contains(&phase)
@@ -126,8 +127,8 @@ impl OperationState {
         planned.iter().rposition(|phase| has_entered(attempted, *phase))
     }
 
-    /// Returns the phase in which a droplet was when the operation was interrupted, or left it to
-    /// DigitalOcean.
+    /// Returns the phase that a droplet was in when the operation was interrupted, or when it left
+    /// a new clone for a later operation to finish.
     fn unfinished_phase(&self, clone: &CloneProgress) -> Option<Phase> {
         let has_ended_early = self.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
         let was_interrupted = has_ended_early && clone.outcome.is_none();
@@ -163,8 +164,8 @@ impl From<WorkKind> for Kind {
     }
 }
 
-/// Reconstructs an operation of another process. Only the tags of a clone that is added or removed
-/// show its steps.
+/// Builds the state of another process's operation from the cluster's tags. Only clones that are
+/// being added or removed get phases, because the tags don't show the steps of other work.
 pub(crate) fn reconstruct(work: &CurrentWork<'_>) -> OperationState {
     let kind = Kind::from(work.kind);
     let started_at = work.started_at;
@@ -223,7 +224,8 @@ mod tests {
     use super::*;
     use crate::model::cluster::Nonce;
 
-    /// Returns the row of a droplet after an operation. Without an outcome, that was interrupted.
+    /// Returns the steps that are shown for a droplet after an operation. An `outcome` of `None`
+    /// means that the operation was interrupted.
     fn row(kind: Kind, phases: &[Phase], outcome: Option<Outcome>) -> String {
         let at = Timestamp::UNIX_EPOCH;
         let mut clone = CloneProgress { outcome: outcome.clone(), ..CloneProgress::default() };

@@ -51,7 +51,8 @@ impl OperationState {
     pub(crate) fn describe_work(&self) -> String {
         let names = self.names();
         let activity = self.kind.words().activity.to_lowercase();
-        // The start of a release only writes tags to the base droplet.
+        // Name no droplet for the start of a release, because it only writes tags to the base
+        // droplet.
         if names.is_empty() || self.kind == Kind::Deploy {
             return activity;
         }

@@ -1,5 +1,6 @@
-//! Records how an operation has ended, so that every retry waits and says why. Additions, removals,
-//! recoveries and the steps of a release each have their own delay, which a success ends.
+//! Records how an operation has ended, so that the next attempt after a failure waits and can say
+//! why. Additions, removals, recoveries and the steps of a release each have their own backoff,
+//! which a success ends.
 
 mod tags;
 
@@ -12,8 +13,8 @@ use super::{Change, Phase};
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, Work};
 use crate::model::policy::Refusal;
 
-/// Updates the delays after an operation. A recovery that has left a droplet unfinished gets a
-/// failure among its results.
+/// Starts, extends or ends the backoffs after an operation. If a recovery has only successful
+/// results, but an ignored error has left a droplet unfinished, that error is added to `results`.
 pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
     let Some(base) = find_base(run).await else { return };
     let failures = failed_work(run, results);
@@ -48,7 +49,8 @@ async fn find_base(run: &Run) -> Option<DropletId> {
     run.lock.base()
 }
 
-/// Returns what has failed on each droplet, or at the start.
+/// Returns the failures that were noted during the work on the droplets. If there are none, the
+/// failures in `results` are treated as failures at the start of the operation.
 fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
     let failures = run.failures.all();
     if !failures.is_empty() {
@@ -61,9 +63,10 @@ fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
     attempts.map(|attempt| FailedWork { index: 0, attempt, is_addition }).collect()
 }
 
-/// Returns the failed attempt with the droplets that it has left unfinished, and that are set aside
-/// from now on. An addition that the API has interrupted gets one recovery first, because its clone
-/// may be about to serve.
+/// Returns the failed attempt, with the droplets that it has left unfinished. Later recoveries of
+/// those droplets wait for a backoff. The clone of a failed addition is only included if this
+/// operation is a recovery: the clone may be about to serve, so it gets one recovery without that
+/// wait.
 async fn find_stuck(
     run: &Run,
     results: &[DropletResult],
@@ -107,7 +110,7 @@ async fn still_unfinished(run: &Run, mut droplets: Vec<DropletId>) -> Vec<Drople
     droplets
 }
 
-/// What the end of an operation means for one delay.
+/// What the end of an operation does to one backoff.
 enum Effect<T> {
     Unchanged,
     Ends,
@@ -130,7 +133,8 @@ impl<T> Effect<T> {
 
 struct Ending {
     release: Effect<FailureClass>,
-    /// The request that has failed a step of the release, unless its droplet is set aside.
+    /// The attempt whose API request has failed a step of the release. `None` if its droplet is
+    /// left unfinished, because the recovery's failure record then explains the failure.
     release_cause: Option<FailedAttempt>,
     addition: Effect<FailedAttempt>,
     removal: Effect<FailedAttempt>,
@@ -187,7 +191,8 @@ impl Ending {
     }
 }
 
-/// Returns true if the operation has worked on the droplets that were set aside.
+/// Returns true if this operation is a recovery that follows a failed one, and has worked on every
+/// droplet that is still stuck.
 async fn has_tried_stuck_droplets(run: &Run) -> bool {
     let Some(observation) = run.reader.last().await else { return false };
     let worked_on = run.progress.droplets();
@@ -197,7 +202,8 @@ async fn has_tried_stuck_droplets(run: &Run) -> bool {
         && observation.still_stuck().iter().all(|member| worked_on.contains(&member.droplet.id))
 }
 
-/// Returns `None` unless the operation has worked for a release.
+/// Returns what the operation does to the release's backoff, or `None` if the operation has done no
+/// work for a release.
 fn effect_on_release(run: &Run, results: &[DropletResult]) -> Option<Effect<FailureClass>> {
     match run.failures.release_result() {
         Some(StepResult::LostDroplet(class)) => return Some(Effect::Grows(class)),
@@ -213,7 +219,8 @@ fn effect_on_release(run: &Run, results: &[DropletResult]) -> Option<Effect<Fail
         Err(OperationError::Refused(Refusal::NotRemovable { .. })) => Some(FailureClass::Changed),
         _ => None,
     });
-    // A droplet that has started can still fail, so a success does not end the backoff.
+    // Without an error, the backoff stays as it is, because a new droplet that has started can
+    // still fail.
     Some(class.map_or(Effect::Unchanged, Effect::Grows))
 }
 

@@ -71,8 +71,8 @@ impl<'a> BaseTags<'a> {
         }
     }
 
-    /// Records why a backoff was started. The backoff tag still sets the delay, because earlier
-    /// versions cannot read the record.
+    /// Writes a failure record that says why a backoff was started. The separate backoff tag still
+    /// sets the delay, because earlier versions of dropscale cannot read the record.
     async fn explain_backoff(&self, backoff: Backoff, work: Work, attempt: FailedAttempt) {
         let Backoff { until, failures, class } = backoff;
         let previous = if failures > 1 { self.recent_record(work) } else { None };
@@ -82,7 +82,9 @@ impl<'a> BaseTags<'a> {
         self.write_record(&record).await;
     }
 
-    /// Sets droplets aside, together with those that were set aside before and not tried now.
+    /// Records that this attempt has left droplets unfinished, so that their next recovery waits.
+    /// Droplets that were already stuck stay in the record if this operation has not worked on
+    /// them.
     async fn set_aside(&self, mut attempt: FailedAttempt) {
         let observation = self.run.reader.last().await;
         let stuck_before: Vec<DropletId> = observation
@@ -168,7 +170,8 @@ impl<'a> BaseTags<'a> {
     /// memory, and other machines still see the earlier ones.
     async fn replace(&self, mut earlier: Vec<String>, tag: String, until: Timestamp) {
         let run = self.run;
-        // Tags hold whole seconds, so a new one can be the same as the last.
+        // Tags store times in whole seconds, so the new tag can equal an earlier one, and must not
+        // be deleted with the others.
         earlier.retain(|old| *old != tag);
 
         if run.attempt(|permit| permit.add_tag(&tag, self.base)).await {
@@ -188,13 +191,15 @@ impl<'a> BaseTags<'a> {
         self.run.attempt(|permit| permit.delete_tag(tag)).await;
     }
 
-    /// Returns the time until which another failure still counts as one more in a row.
+    /// Returns when a backoff that ends at `until` is forgotten. A failure before that time counts
+    /// as one more failure in a row.
     fn expiry(&self, until: Timestamp) -> Timestamp {
         until.checked_add(self.run.spec.timing.backoff_max).unwrap_or(until)
     }
 }
 
-/// Takes the tags from the list of droplets, or else from the operation's last observation.
+/// Returns the base droplet's tags from the list of droplets, or from the operation's last
+/// observation if that list cannot be read.
 async fn last_known_tags(run: &Run, base: DropletId) -> Vec<String> {
     let droplet = match run.cloud.droplets(&run.spec.tag).await {
         Ok(droplets) => droplets.into_iter().find(|droplet| droplet.id == base),

@@ -1,10 +1,11 @@
 //! Scales down: chooses the clones, and lets them leave one after another. `droplet::leave` has the
 //! steps for each one.
 //!
-//! Without a load balancer, the operation ends once the clone has its finishing tag, and
-//! `clone.drain` runs without the lock. When that command reports the clone idle, a second step
-//! adds the draining tag and deletes it. Queue workers can be restarted, so the report expires
-//! after ten minutes, or at once after an action such as a reboot.
+//! Without a load balancer, the clones are queue workers. The operation then ends once the clone
+//! has its finishing tag, and `clone.drain` runs without the lock. When that command reports the
+//! clone idle, a second step adds the draining tag and deletes the clone. A queue worker can be
+//! restarted and take jobs again, so the idle report expires after ten minutes, or at once after an
+//! action such as a reboot.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -100,7 +101,7 @@ struct Choice<'a> {
 /// Chooses one clone after another, each from the cluster that remains without the previous ones.
 fn choose_all<'a>(selection: &Selection, context: &PlanContext<'a>) -> Result<Choice<'a>, Refusal> {
     let observation = context.observation;
-    // `None` leaves the choice of a clone to scaling.
+    // For a `None`, `choose` picks the clone that is next to be removed.
     let targets: Vec<Option<DropletId>> = match selection {
         Selection::Count(count) => vec![None; *count],
         Selection::Droplets(ids) | Selection::Exceptions(ids) => {
@@ -197,7 +198,8 @@ fn choose<'a>(
     Ok(clone)
 }
 
-/// Checks that the reason for which autoscaling has named a clone still holds.
+/// Returns why a clone that autoscaling has picked should no longer be removed, or `None` if the
+/// reason for its removal still holds.
 fn why_no_longer_due(
     clone: &Member,
     selection: &Selection,
@@ -258,7 +260,8 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
     text
 }
 
-/// The requests that remove a clone, which may not exist yet.
+/// Returns the requests that remove a clone. `id` can be a placeholder for a clone that does not
+/// exist yet.
 pub fn removal_requests<'a>(
     id: impl Display + Serialize + Copy,
     intake: impl Into<Intake<'a>>,
@@ -323,7 +326,8 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     let mut results = if run.options.is_confirmed {
         remove_all(run, removals, RemovalOptions::CONFIRMED, Duration::MAX).await
     } else {
-        // No removal starts after the cooldown, because the load may have risen by then.
+        // Start no further removal once the cooldown's length has passed, because the load may have
+        // risen since the decision.
         remove_all(run, removals, RemovalOptions::AUTOMATIC, run.policy.scaling_interval).await
     };
     if let Some(limit) = planned.limit {
@@ -332,7 +336,8 @@ pub async fn execute(run: &Run) -> Result<Vec<DropletResult>, OperationError> {
     Ok(results)
 }
 
-/// Refuses to scale down for a decision that was made before a series started.
+/// Refuses an automatic scale-down for low load if the cluster has a reservation by now. A series,
+/// such as a rolling reboot, writes one to keep autoscaling from removing droplets.
 fn check_reservation(run: &Run, observation: &Observation) -> Result<(), OperationError> {
     if let Some(decision) = run.operation.decision()
         && decision.reason.can_be_low_load()
@@ -363,8 +368,8 @@ impl Departure<'_> {
 }
 
 /// Removes clones. They leave the load balancer one after another, until one fails for a reason
-/// that applies to the others as well. Their connections end at the same time. No removal
-/// starts after `valid_for`.
+/// that applies to the others as well. The clones then drain their connections in parallel. No
+/// removal starts once `valid_for` has passed.
 pub async fn remove_all(
     run: &Run,
     removals: Vec<(DropletWork<'_>, Departure<'_>)>,
@@ -388,7 +393,7 @@ pub async fn remove_all(
         run.handle.reversible.end(clone.id);
         match &result {
             Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
-                // Only the first reason counts.
+                // If another removal has already stored its refusal, keep that one.
                 let _ = needs_clones.set(refusal.clone());
                 is_stopped.store(true, Ordering::Relaxed);
             }

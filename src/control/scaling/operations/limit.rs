@@ -25,7 +25,7 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
     let base = observation.require_base(spec)?;
 
     let mut plan = context.plan_one(Change::Limit(limits), base, END_LIMITS.to_owned(), Vec::new());
-    // Limits take no lock.
+    // Drop the lock requests that `plan_one` adds, because changing the limits needs no lock.
     plan.requests.clear();
 
     if let Some(limits) = limits {
@@ -39,7 +39,8 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
     Ok(plan)
 }
 
-/// Returns the tags of all temporary limits, including expired and lost ones.
+/// Returns the tags of all temporary limits, including expired ones and those that the base droplet
+/// has lost.
 fn limit_tags(observation: &Observation, prefix: &str) -> Vec<String> {
     let all = observation.limits.iter().chain(&observation.lost.limits);
     all.map(|limits| limits.tag(prefix)).collect()
@@ -79,7 +80,7 @@ fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
         warnings.push(format!("the spending limit of ${limit}/mo still applies"));
     }
 
-    // An open limit is stored as 0, so this is the highest limit that is set.
+    // A limit that is not set is stored as 0, so this is the highest limit that is set.
     let in_cluster = limits.max.max(limits.min);
     let in_account = in_cluster + observation.other_droplets.unwrap_or_default();
     if let Some(limit) = observation.droplet_limit

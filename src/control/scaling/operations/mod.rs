@@ -85,8 +85,8 @@ pub enum Selection {
     Count(usize),
     /// The clones with these IDs.
     Droplets(Vec<DropletId>),
-    /// The clones with these IDs, but only while they are still unchecked, or the cluster is still
-    /// above its maximum.
+    /// The clones with these IDs. Each is only removed if it still has not passed `clone.check`, or
+    /// if more droplets than `max` still run when a retired base droplet is counted.
     Exceptions(Vec<DropletId>),
 }
 
@@ -107,12 +107,14 @@ impl Change {
         }
     }
 
-    /// Returns true for the changes that end an outage. They preempt autoscaling's addition.
+    /// Returns true for the changes that can end an outage, such as a detach or a rollback. An
+    /// addition by autoscaling ends early to let them run.
     pub(crate) fn is_urgent(&self) -> bool {
         self.urgency() >= Urgency::Now
     }
 
-    /// Returns true if the command for this change waits for the lock of any operation.
+    /// Returns true if the command for this change waits for the lock, whatever kind of operation
+    /// holds it.
     pub(crate) fn waits_for_any_lock(&self) -> bool {
         matches!(self, Self::Detach(_))
     }
@@ -200,7 +202,8 @@ impl Change {
         plan
     }
 
-    /// Returns what [`Self::plan`] does for the [`Self::RebootInSeries`] of each of these droplets.
+    /// Plans a [`Self::RebootInSeries`] for each of these droplets. The plans are the same as those
+    /// of [`Self::plan`], but the facts about the whole cluster are only calculated once.
     pub(crate) fn plan_reboots(
         droplets: &[DropletId],
         method: RebootMethod,
@@ -274,7 +277,8 @@ pub(crate) struct CountedDroplets {
 
 impl CountedDroplets {
     pub fn of(observation: &Observation) -> Self {
-        // If most droplets fail the health check, the check itself may be wrong.
+        // If most droplets fail the health check, the check itself may be wrong, so every droplet
+        // in rotation counts as serving.
         let is_check_wrong = observation.mass_failure().is_some();
         let mut counted = Self { serving: BTreeSet::new(), coming: BTreeSet::new() };
         for member in &observation.members {
@@ -314,8 +318,8 @@ pub fn change_to_count(
         return Some(Change::Up(wanted - counted.len()));
     }
 
-    // Remove nothing, because a removal would first take the unconfirmed clones, which are needed
-    // to reach `wanted`.
+    // Remove nothing while `wanted` depends on new clones that the load balancer has not reported
+    // as healthy yet, because a removal would pick those clones first.
     if wanted > counted.serving.len() && observation.members.iter().any(Member::lacks_confirmation)
     {
         return None;

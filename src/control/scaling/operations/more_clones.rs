@@ -15,10 +15,10 @@ use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{Run, lock, records};
 use crate::model::cluster::{DropletId, Observation, TemporaryLimits};
 
-/// How often the operation's own progress is checked. That takes no request.
+/// How often the operation's own progress is checked. The check needs no API request.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Adds these clones, and all that are confirmed meanwhile.
+/// Adds the first batch of clones, and any further clones that a person confirms meanwhile.
 pub(super) async fn add_batches(run: &Run, first: Batch<'_>) -> Vec<DropletResult> {
     let mut results = Vec::new();
     let mut running = FuturesOrdered::new();
@@ -40,8 +40,8 @@ pub(super) async fn add_batches(run: &Run, first: Batch<'_>) -> Vec<DropletResul
     }
 }
 
-/// Waits until a person confirms more clones and they can be added. An addition that stays
-/// impossible keeps waiting, and its own operation reports the reason later.
+/// Waits until a person confirms more clones and they can be added. If they cannot be added during
+/// this operation, the request stays queued, and a later operation runs it or says why it cannot.
 async fn next_batch(run: &Run) -> Batch<'_> {
     loop {
         let resize = run.handle.resize.next_addition().await;
@@ -72,8 +72,9 @@ fn created_clones(run: &Run) -> Option<Vec<DropletId>> {
     Some(ids)
 }
 
-/// Plans the further clones. Returns `None` if the list still lacks a clone that this operation has
-/// created, or if the person has changed the number meanwhile.
+/// Plans the further clones. Returns `None` if the droplet list still lacks a clone that this
+/// operation has created, if the operation is ending early for an urgent change, or if the person
+/// has changed the number meanwhile.
 async fn take_batch<'a>(
     run: &'a Run,
     resize: &Resize,

@@ -81,7 +81,8 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
         tags.push(UNPREPARED_TAG.to_owned());
     }
 
-    // The clone joins the load balancer after its hooks.
+    // Leave out the tag by which the load balancer selects droplets, because the clone must not get
+    // requests until its hooks have run.
     let has_hooks = needs_preparation || spec.clone.check.is_some();
     if has_hooks
         && let Some(balancer) = &observation.load_balancer
@@ -92,7 +93,8 @@ pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> 
     tags
 }
 
-/// The requests that precede the first clone if no firewall would protect it.
+/// Returns the requests that extend the base droplet's firewalls to clones. They run before the
+/// first clone is created, if that clone would otherwise have no firewall.
 pub(super) fn firewall_requests(observation: &Observation, spec: &ClusterSpec) -> Vec<ApiRequest> {
     observation.due_firewall_extension(spec).map_or_default(|extension| extension.requests())
 }

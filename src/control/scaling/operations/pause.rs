@@ -9,7 +9,8 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Observation, Pause, SettingTerms, Task};
 use crate::model::policy::{Refusal, Warnings};
 
-/// Returns the tags that this pause replaces, including expired and lost ones.
+/// Returns the tags of the other pauses, including expired ones and those that the base droplet has
+/// lost.
 fn replaced_pause_tags(
     pause: Option<Pause>,
     observation: &Observation,
@@ -23,7 +24,8 @@ fn replaced_pause_tags(
 /// Plans to start this pause, or to end the one that applies.
 pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
-    // The end of a pause needs no base droplet, because the tags outlive a deleted one.
+    // Ending a pause needs no base droplet, because pause tags stay in the account after the base
+    // droplet is deleted.
     let mut requests = Vec::new();
     let base = if let Some(pause) = pause {
         let base = observation.require_base(spec)?;

@@ -1,9 +1,10 @@
-//! The step of a release that starts successors while other clones leave. As many successors as there
-//! is room for start at once, and each of the others as soon as a deletion has freed its place.
+//! The step of a release that adds new clones (the successors) while other clones leave. It starts
+//! as many successors as there is room for, and each further one as soon as a deletion has made
+//! room.
 //!
 //! In a rollback, the leaving clones can be new ones that have never served. DigitalOcean cannot
-//! delete those during their creation, so the step waits for that, but only while it has other
-//! work.
+//! delete a droplet that it is still creating, so the step waits for the creation to end. It stops
+//! waiting once it has no other work, and leaves those clones to a later step.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -34,8 +35,8 @@ const NOT_CREATED: ResultText = ResultText::unfinished([
 /// The results of some clones, with their positions in the operation.
 type Results = Vec<(usize, DropletResult)>;
 
-/// One such step. The successors have the first positions in the operation, and the leaving clones
-/// follow.
+/// The state of one step that adds and removes clones. In the operation's list of clones, the
+/// successors come first, and the leaving clones follow.
 struct Swap<'a> {
     run: &'a Run,
     rollout: &'a Rollout<'a>,
@@ -117,7 +118,9 @@ impl<'a> Swap<'a> {
         results
     }
 
-    /// Returns the clones in creation that have to leave, or whose places the successors need.
+    /// Returns the clones that DigitalOcean is still creating and that this step waits for: those
+    /// that have to leave, or all of them if the limit on parallel creations holds back a
+    /// successor.
     fn awaited_creations(&self) -> Vec<DropletId> {
         let lacks_places = self.places.available_permits() < self.replaced.len();
         let clones = self.rollout.observation.being_created().map(|clone| clone.droplet.id);
@@ -173,7 +176,8 @@ impl<'a> Swap<'a> {
         positions.map(|index| (index, self.work(index).end(Err(stop.clone())))).collect()
     }
 
-    /// Reads the cluster until the removed clones are gone. Refuses if there is still no room.
+    /// Reads the cluster until the removed clones are no longer listed. Refuses if there is still
+    /// no room for a successor.
     async fn wait_for_room(&self, gone: &[DropletId]) -> Result<Arc<Observation>, OperationError> {
         let are_gone = |seen: &Observation| gone.iter().all(|id| seen.member(*id).is_none());
         let current = self.run.start().read_cluster_until(are_gone).await?;
@@ -185,8 +189,9 @@ impl<'a> Swap<'a> {
         Ok(current)
     }
 
-    /// Keeps a load balancer that selects by tag from sending requests to a clone when that boots.
-    /// Returns a result only if that fails, because the clone is removed later.
+    /// Removes the load balancer's tag from a leaving clone that is still being created, so that
+    /// the clone gets no requests when it boots. Returns a result only on failure, because
+    /// otherwise the later removal provides the clone's result.
     async fn keep_outside(&self, index: usize, clone: &Droplet) -> Results {
         let work = self.work(index);
         work.enter(Phase::Mark);
@@ -201,8 +206,9 @@ impl<'a> Swap<'a> {
         Vec::new()
     }
 
-    /// Waits for the end of a creation, and returns its clone if that has to leave. A creation that
-    /// hangs also gives up its place, because a refused request is better than an endless wait.
+    /// Waits until DigitalOcean has created a clone, and returns the clone if it has to leave. Then
+    /// lets one more successor start, even after a timeout, because a create request that
+    /// DigitalOcean refuses is better than an endless wait.
     async fn wait_until_created(&self, id: DropletId) -> Option<(usize, &PlannedDroplet)> {
         let request = || self.run.cloud.droplet(id);
         let is_created =

@@ -1,6 +1,6 @@
-//! Watches the load balancer's responses after droplets have passed their health check, because that
-//! check may not reach the application. `findings::error_rise` has the rule, and this module decides
-//! how long to wait for its samples. `words` describes the result.
+//! Watches the load balancer's responses after droplets have passed their health check, because
+//! that check may not reach the application. `findings::error_rise` decides whether server errors
+//! have risen, and this module decides how long to wait for samples. `words` describes the result.
 //!
 //! A command for a single droplet watches within its operation (`droplet::responses`). A series, a
 //! replacement and a rehearsal watch between their operations (`worker::driver::responses`).
@@ -29,8 +29,8 @@ use crate::model::release::verdict::CHECKS;
 pub(crate) enum Occasion {
     Series,
     Reboot,
-    /// `attach` or `power-on`. People also use these against an overload, which then explains the
-    /// errors.
+    /// `attach` or `power-on`. People also use these commands to relieve an overload, so errors
+    /// that an overload explains are not blamed on the droplet.
     Cure,
     /// `up` or `scale`. These only report a rise in errors and do not fail, because the cluster may
     /// just need more clones.
@@ -40,7 +40,7 @@ pub(crate) enum Occasion {
 }
 
 impl Occasion {
-    /// Returns true if the command only succeeds once the responses have shown that its clone works.
+    /// Returns true if the command only succeeds once the responses show that its clone works.
     fn tests_clone(self) -> bool {
         matches!(self, Self::Replacement | Self::Rehearsal)
     }
@@ -65,10 +65,11 @@ pub(crate) enum ServerErrors {
     /// There was nothing to compare, for example without visitors or behind a TCP load balancer.
     #[default]
     NotCompared,
-    /// The responses are missing, as this remark says.
+    /// The response metrics are late, missing or unreadable. The text is a remark for the user.
     Unknown(String),
     NotRisen,
-    /// The newest sample has more errors than before, even if something excuses them.
+    /// The newest sample has more errors than before, even if they have another explanation, such
+    /// as an overload.
     Risen,
 }
 
@@ -92,9 +93,10 @@ impl ServerErrors {
 pub(crate) enum Reading {
     /// The errors have not risen, or there are no responses to read.
     Fine,
-    /// The work goes on without a result.
+    /// The responses are missing, and the command continues without knowing whether errors rose.
     Unknown,
-    /// There is no result, and nothing else has tested the new clone.
+    /// The responses are missing, but the command needs them, because nothing else has tested the
+    /// new clone.
     Untested,
     /// A further sample is needed to see whether the errors rise.
     AwaitsSample,
@@ -116,8 +118,8 @@ struct Wait {
     started_at: Instant,
     /// The sample that was the newest one at the first read.
     first_sample_at: Option<Timestamp>,
-    /// When the last read started. Waits are measured up to this time, because a delayed response
-    /// says nothing about the time of its arrival.
+    /// When the last read started. Waits are measured up to this time, because a slow API response
+    /// only shows which samples existed when it was requested.
     read_at: Instant,
     /// When the last new sample arrived.
     news_at: Instant,
@@ -143,10 +145,11 @@ impl Wait {
     }
 }
 
-/// The responses during one command.
+/// Collects and judges the load balancer's responses during one command.
 pub(crate) struct ResponseWatch {
     occasion: Occasion,
-    /// The oldest samples are kept, because each step is compared with the time before the first one.
+    /// Old samples are never dropped, because each step is compared with the time before the first
+    /// step.
     samples: BTreeMap<Timestamp, Responses>,
     counts: Counts,
     steps: Vec<Step>,
@@ -187,7 +190,8 @@ impl ResponseWatch {
             let returned_at =
                 match phases.find(|it| matches!(it.phase, Phase::Attach | Phase::Health)) {
                     Some(phase) => phase.started_at,
-                    // Another machine has finished the addition.
+                    // The new clone has neither phase, because another machine has finished adding
+                    // it.
                     None if self.occasion.adds_clone() => operation.started_at,
                     None => continue,
                 };
@@ -258,8 +262,9 @@ impl ResponseWatch {
         self.wait.errors.clone()
     }
 
-    /// Stops watching the droplets of a series that were removed before the errors had risen, and
-    /// returns them. The time before the first step remains the one to compare with.
+    /// Stops watching the droplets of a series that have been removed, and returns them. Does
+    /// nothing if the errors have already risen. Later samples are still compared with the time
+    /// before the first step.
     pub fn skip_removed(&mut self, observation: &Observation) -> Vec<Droplet> {
         if self.occasion != Occasion::Series || self.shares().is_some() {
             return Vec::new();
@@ -272,12 +277,12 @@ impl ResponseWatch {
         removed
     }
 
-    /// Returns false once all droplets of the last step are skipped.
+    /// Returns false once `skip_removed` has dropped all droplets of the last step.
     pub fn has_droplets(&self) -> bool {
         !self.last_droplets().is_empty()
     }
 
-    /// Returns true if the errors have risen for good.
+    /// Returns true if further samples have confirmed that the rise in errors lasts.
     pub fn has_rise_lasted(&self) -> bool {
         matches!(self.wait.rise, ErrorRise::Lasting(_))
     }
@@ -287,7 +292,7 @@ impl ResponseWatch {
         self.shares().is_some()
     }
 
-    /// Returns the errors of the last rise that the wait has seen.
+    /// Returns the shares of server errors before and during the last rise that the wait has seen.
     fn shares(&self) -> Option<ErrorShares> {
         match self.wait.rise {
             ErrorRise::None => None,
@@ -295,11 +300,11 @@ impl ResponseWatch {
         }
     }
 
-    /// Returns the watched droplets that no longer serve. Once they have left, the errors fall even
-    /// if these droplets were broken.
+    /// Returns the watched droplets that no longer serve. Such a droplet causes no more errors even
+    /// if it is broken, so a fall in errors does not show that it works.
     fn departures<'a>(&'a self, observation: &'a Observation) -> impl Iterator<Item = &'a Droplet> {
-        // Otherwise an unhealthy droplet does not stop a series, whose next step checks the minimum
-        // anyway.
+        // An unhealthy droplet only counts if errors have risen or a new clone is being tested. A
+        // series can otherwise continue, because its next step checks the minimum anyway.
         let needs_health = self.has_seen_rise() || self.occasion.tests_clone();
         let droplets = self.steps.iter().flat_map(|step| &step.droplets);
         droplets.filter(move |droplet| match Place::of(droplet, observation) {
@@ -309,16 +314,17 @@ impl ResponseWatch {
         })
     }
 
-    /// Returns the responses as far as their requests are known, with unanswered requests as errors.
+    /// Returns the response samples up to the newest count of requests, if there is one. Requests
+    /// that got no response count as errors.
     fn complete_samples(
         &self,
         now: Timestamp,
         observation: &Observation,
         timing: &Timing,
     ) -> Vec<Responses> {
-        // Knowing the new droplets' share of the requests reveals a droplet that hangs sooner, but
-        // can also mistake a crawler for one. That is worth it for a new clone. A series can wait
-        // for its next step to tell the two apart.
+        // If we know which share of the requests the new droplets get, a droplet that hangs is
+        // found sooner, but a crawler's requests can be mistaken for such a droplet. That risk is
+        // worth taking for a new clone. A series can wait for its next step to tell the two apart.
         let mut new_shares = Series::default();
         if self.occasion.adds_clone()
             && let Some(step) = self.steps.last()
@@ -400,7 +406,8 @@ impl ResponseWatch {
             return Reading::Fine;
         }
 
-        // The sample that proves a droplet's health may not have any of its errors yet.
+        // Wait for a further sample, because the one that was newest when the droplet passed its
+        // health check may not include any of the droplet's errors yet.
         let has_further_sample = newest_at > self.wait.first_sample_at
             && newest_at >= Some(step.returned_at + timing.metrics_step);
         if !has_further_sample && self.may_wait_for_sample(timing) {
@@ -422,7 +429,8 @@ impl ResponseWatch {
         if self.occasion.tests_clone() {
             return !self.is_silent(timing);
         }
-        // Later steps of a series give the earlier droplets their further samples.
+        // Only the first step of a series waits for a further sample. The droplets of later steps
+        // stay watched while the following steps run.
         let watched_steps = self.steps.iter().filter(|step| !step.droplets.is_empty()).count();
         let is_first_step = self.occasion == Occasion::Series && watched_steps == 1;
         let waited = self.wait.read_at - self.wait.started_at;

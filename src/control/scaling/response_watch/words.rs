@@ -1,4 +1,5 @@
-//! Describes what a watch of the responses has found, and where its suspects are now.
+//! Describes what a watch of the responses has found, and where the droplets that may have caused
+//! the errors are now.
 
 use super::{Place, ResponseWatch};
 use crate::model::cluster::{
@@ -51,15 +52,16 @@ impl ResponseWatch {
         Some(self.describe_rise("", current, Some(current)).unwrap_or_else(|| waited().into()))
     }
 
-    /// Says that the errors have risen, and have not been seen to end. `current` is the cluster
-    /// afterwards, if that could be read.
+    /// Says that the errors have risen, and have not been seen to end. `known` is the last known
+    /// state of the cluster. `current` is its state after the wait, if that could be read.
     pub fn describe_failure(&self, known: &Observation, current: Option<&Observation>) -> Message {
         let is_open = matches!(self.wait.rise, ErrorRise::Open(_));
         let ending = if is_open { ", and then the responses have stopped" } else { "" };
         self.describe_rise(ending, known, current).unwrap_or_default()
     }
 
-    /// Adds the errors to the reason why the wait has ended early. Returns `None` unless they had risen.
+    /// Says why the wait has ended early, and that the errors had risen before. Returns `None` if
+    /// they had not risen.
     pub fn describe_early_end(
         &self,
         why: impl Into<Advice>,
@@ -113,7 +115,8 @@ impl ResponseWatch {
                 has_departures = true;
             }
         }
-        // Give no advice about a new clone, because its command decides what becomes of it.
+        // Don't advise detaching a new clone, because the command that added it decides whether it
+        // stays.
         if self.occasion.adds_clone() {
             return Some(message);
         }
