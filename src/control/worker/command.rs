@@ -22,11 +22,11 @@ pub enum Command {
     Auto { cluster: usize, on: bool },
     /// Runs an operation. The user has confirmed it.
     Run { cluster: usize, operation: Operation },
-    /// Changes the number of droplets as soon as possible. The resize replaces an earlier one that
-    /// has not started, and `None` only withdraws that earlier one.
+    /// Changes the number of droplets as soon as possible. The resize replaces an earlier resize
+    /// that has not started. `None` only withdraws the earlier resize.
     Resize { cluster: usize, resize: Option<Resize> },
-    /// Withdraws the waiting change, such as a reboot. A resize and a detach have their own
-    /// commands for that.
+    /// Withdraws the waiting change, such as a reboot. A waiting resize is withdrawn with `Resize`
+    /// instead, and a waiting detach with `WithdrawDetach`.
     Withdraw { cluster: usize },
     /// Withdraws the waiting detach of this droplet.
     WithdrawDetach { cluster: usize, droplet: DropletId },
@@ -37,7 +37,7 @@ pub enum Command {
     /// Ends the running series after its present step.
     StopSeries { cluster: usize },
     /// Cancels the removal of these clones, which a [`Self::Resize`] has asked for. If that resize
-    /// has not started, all of it is withdrawn.
+    /// has not started, the whole resize is withdrawn, even if it also removes other clones.
     PutBack { cluster: usize, droplets: Vec<DropletId> },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
@@ -54,7 +54,7 @@ pub enum Command {
         /// How far back the history goes.
         range: Duration,
     },
-    /// Fetches details of a droplet until the next such command.
+    /// Keeps fetching the details of a droplet, until the next `Inspect` command.
     Inspect {
         cluster: usize,
         /// The droplet, or `None` to stop.
@@ -74,8 +74,9 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns true if the control loop still runs this command while it is stopping. Any other
-    /// change would be interrupted while it acquires the lock.
+    /// Returns true if the control loop still runs this command while it is stopping. Other changes
+    /// are dropped, because they need the lock, and the stop would interrupt them while they
+    /// acquire it.
     pub(crate) fn outlasts_stop(&self) -> bool {
         match self {
             Self::Run { operation, .. } => operation.kind().needs_no_lock(),
@@ -108,7 +109,8 @@ pub struct ConfirmedReplacement {
 }
 
 impl ConfirmedReplacement {
-    /// Returns the usual replacement, which adds the new clone first and ends no protection.
+    /// Returns the usual replacement, which adds the new clone first, and does not delete a clone
+    /// that `detach` has protected.
     pub fn of(droplet: DropletId) -> Self {
         Self { droplet, may_remove_first: false, may_end_protection: false, only_deletes: false }
     }
@@ -157,7 +159,8 @@ impl WaitingChange {
         if let Change::Detach(id) = self.operation()?.change { Some(id) } else { None }
     }
 
-    /// Returns the release, if its snapshot has not been taken yet.
+    /// Returns the release that this change starts, if the release's snapshot has not been taken
+    /// yet.
     pub fn awaited_snapshot(&self) -> Option<&Deployment> {
         match &self.operation()?.change {
             Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),

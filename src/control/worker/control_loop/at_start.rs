@@ -16,8 +16,8 @@ use crate::model::policy::{Refusal, Warning, Warnings};
 pub(crate) struct ClusterAtStart<'a> {
     cluster: &'a ClusterState,
     observation: Cow<'a, Observation>,
-    /// Whether a different set of droplets will be serving by then, so that the current load is a
-    /// poor guide.
+    /// Whether a different set of droplets will be serving when the change starts. The current load
+    /// then says little about the load at that time.
     pub has_other_droplets: bool,
 }
 
@@ -36,7 +36,8 @@ impl ClusterState {
     /// should be planned on the current cluster.
     fn expect_before(&self, change: &WaitingChange) -> Option<ExpectedCluster<'_>> {
         let present = self.observation()?;
-        // The next step of a running release depends on its verdict, which is still unknown.
+        // Do not predict the cluster during a release. Its next step depends on whether the new
+        // version is accepted or rejected, which is not known yet.
         if change.kind().is_of_release() && present.releasing.is_some() {
             return None;
         }
@@ -59,8 +60,8 @@ impl ClusterState {
         if let Some(operation) = earlier.as_ref().and_then(WaitingChange::operation) {
             expected.finish(&operation.change);
         }
-        // If the droplet is being added or removed, plan on the current cluster, whose refusal
-        // explains why the droplet cannot be changed.
+        // If the change's droplet is being added or removed, plan on the current cluster. That plan
+        // is refused with a reason that tells the user why the droplet cannot be changed.
         if let Some(id) = change.droplet()
             && (expected.starting.contains(&id) || expected.observation.member(id).is_none())
         {

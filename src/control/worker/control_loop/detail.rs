@@ -14,14 +14,16 @@ use crate::util::text::clean;
 /// The number of requests: one for each source and one for the actions.
 pub const REQUESTS: u32 = 8;
 
-/// The label that distinguishes the series of a group.
+/// The key of the label that distinguishes series of the same quantity, such as total and cached
+/// memory.
 const KIND: &str = "kind";
 
 /// One series that the monitoring API provides for a droplet, and how to display it.
 struct DetailSource {
     series: DropletSeries,
     quantity: Quantity,
-    /// The label of the series within its group. File systems have labels of their own.
+    /// The value of the series' `KIND` label. It is `None` for file systems, whose series already
+    /// have labels from the API.
     label: Option<&'static str>,
     /// The name of the series in messages.
     name: &'static str,

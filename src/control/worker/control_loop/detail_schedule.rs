@@ -1,5 +1,5 @@
-//! Decides when to fetch the details of the droplet that is shown. They cost many requests, so they
-//! only use what scaling does not need.
+//! Decides when to fetch the details of the droplet that is shown. Details cost many API requests,
+//! so they only use the part of the rate limit that scaling does not need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,8 +80,9 @@ impl DetailSchedule {
         Some(due.max(self.not_before))
     }
 
-    /// Fetches the details with `spawn`, and cancels the fetch for another droplet. If there are no
-    /// requests to spare, returns details that say so.
+    /// Starts fetching the details with `spawn`, and cancels any running fetch for another droplet.
+    /// If there are no API requests to spare, fetches nothing, and returns the known details with a
+    /// message that says so.
     pub fn start(
         &mut self,
         usage: Usage,

@@ -19,7 +19,7 @@ use crate::util::amount::plural;
 /// How many events are kept for each cluster.
 const MAX_EVENTS: usize = 1000;
 
-/// The API may show the effect of an operation this long after its end.
+/// The longest time that the API may take to show the effect of an operation that has ended.
 pub(super) const MAX_LAG: Duration = Duration::from_secs(120);
 
 /// Something that happened to a cluster.
@@ -35,8 +35,8 @@ pub struct Event {
     pub(crate) topic: Option<Topic>,
     /// The ID of the operation that has reported this event, such as its own start or end.
     pub(crate) operation: Option<Nonce>,
-    /// The IDs of the operations that this event belongs to, because it is their effect or
-    /// continues their work.
+    /// The IDs of the operations under which this event is listed, because they have caused it or
+    /// because it continues their work.
     pub(crate) part_of: Vec<Nonce>,
 }
 
@@ -188,11 +188,11 @@ pub(crate) enum Topic {
     /// The start or the end of server errors.
     Errors,
     ReleaseStart,
-    /// A step of a release has failed, which is how a rejection is reported.
+    /// A step of a release has failed. This includes a step that has rejected the new version.
     ReleaseFailure,
     /// An operation did not get the lock, and will be tried again.
     Postponement,
-    /// All droplets wait for something, such as a database.
+    /// All droplets are stalled, because they wait for something such as a database.
     Stall,
     /// A topic that another version of dropscale has recorded.
     #[serde(other)]
@@ -210,7 +210,8 @@ impl Topic {
 }
 
 impl EventKind {
-    /// Adds a topic that does not follow from the kind.
+    /// Creates the event with a topic that cannot be derived from its kind. With `None`, the kind's
+    /// own topic applies.
     pub(super) fn about(self, topic: Option<Topic>) -> NewEvent {
         NewEvent { topic: topic.or(self.topic()), ..self.into() }
     }
@@ -409,7 +410,8 @@ fn success_level(kind: Kind, droplet: Option<DropletId>) -> Level {
     if matches!(kind, Kind::Preempted | Kind::StartDraining) {
         return Level::Info;
     }
-    // The steps of a rollback succeed, but the release has failed.
+    // A successful rollback step is not shown as a success, because it means that the release has
+    // failed.
     if kind == Kind::RollBack {
         return if droplet.is_some() { Level::Info } else { Level::Warning };
     }
@@ -466,8 +468,8 @@ fn only_droplet(droplets: &[DropletId]) -> Option<DropletId> {
     }
 }
 
-/// Returns the name of a droplet, or the number of several with the names of the first and last
-/// ones.
+/// Returns the name of a single droplet. For several droplets, returns their number followed by
+/// `names`.
 fn describe(droplets: &[DropletId], names: &str) -> String {
     if droplets.len() == 1 {
         names.to_owned()

@@ -88,7 +88,8 @@ impl<'a> ExpectedCluster<'a> {
         self.plan(&Change::Up(clones))
     }
 
-    /// Returns the limit that would allow no further clone even with a higher maximum.
+    /// Returns the refusal of any other limit that would still prevent another clone if the
+    /// policy's maximum were raised.
     pub fn limit_beyond_maximum(&self) -> Option<Refusal> {
         self.policy.limit_beyond_maximum(&self.observation, self.spec)
     }
@@ -112,8 +113,8 @@ impl<'a> ExpectedCluster<'a> {
         Ok(plan)
     }
 
-    /// Returns true if a plan removes a clone that has no ID yet. It cannot be confirmed, because a
-    /// name is no proof of which droplet was meant.
+    /// Returns true if a plan removes a clone that has no ID yet. Such a plan cannot be confirmed,
+    /// because a name alone does not identify a droplet safely.
     pub fn lacks_id(&self, plan: &Plan) -> bool {
         plan.existing().iter().any(|clone| self.placeholders.contains(&clone.droplet))
     }
@@ -162,8 +163,9 @@ impl<'a> ExpectedCluster<'a> {
                 }
             }
         }
-        // A rebooting droplet returns to service. One that was detached before its reboot lacks the
-        // tag for that, and stays detached.
+        // A droplet that a reboot or a command has taken out of service has the rolling tag, and is
+        // expected to return unless its recovery has failed. A droplet that was already detached
+        // before its reboot has no such tag, and stays detached.
         for member in &observed.members {
             if member.is_rolling() && !observed.is_set_aside(member) {
                 self.put_into_service(member.droplet.id, self.health_after_check());
@@ -204,9 +206,9 @@ impl<'a> ExpectedCluster<'a> {
         }
     }
 
-    /// Returns the health to assume for a droplet that enters service. It stays unknown if no
-    /// droplet is known to be healthy, because a single healthy one would make all others look
-    /// doubtful.
+    /// Returns the health to assume for a droplet that enters service. If no droplet is known to be
+    /// healthy, it is unknown too. Otherwise, the prediction would have one healthy droplet, next
+    /// to which all others would look doubtful.
     fn health_after_check(&self) -> Health {
         let is_known = self.observation.members.iter().any(|it| it.health == Health::Healthy);
         if is_known { Health::Healthy } else { Health::Unknown }

@@ -18,14 +18,15 @@ const MAX_UNAUTHORIZED_DELAY: Duration = Duration::from_secs(60);
 /// Shorter outages are not reported, because single requests fail now and then.
 const MIN_REPORTED: Duration = Duration::from_secs(60);
 
-/// How long into an outage to make one more attempt: just before the service sends its alert, after
-/// five minutes.
+/// One more attempt is made this long into an outage. That is just before the service sends its
+/// outage alert, which happens after five minutes.
 const LAST_TRY_BEFORE_ALERT: Duration = Duration::from_secs(295);
 
 /// Failed refreshes in a row.
 #[derive(Debug, Default)]
 pub struct Outage {
-    /// Whether the cluster was read before. Until then, the first error is reported.
+    /// Whether the cluster has ever been read successfully. If not, the first error is reported at
+    /// once, instead of after `MIN_REPORTED`.
     was_read: bool,
     since: Option<Timestamp>,
     failures: u32,

@@ -45,8 +45,8 @@ fn may_cause(entry: &Entry, change: &Event) -> bool {
         Progress::Unknown => entry.started_at,
         Progress::Ended(end) => end.at,
     };
-    // Allow the operation to start shortly after the sample's timestamp, because a sample covers a
-    // period.
+    // Accept an operation that started up to `MAX_LAG` after the sample's timestamp, because the
+    // sample covers a period and not only that instant.
     fits && elapsed(change.at, entry.started_at) <= MAX_LAG
         && elapsed(ended_at, change.at) <= SAMPLE_DELAY
 }

@@ -1,6 +1,6 @@
-//! Reads now and then what no decision needs, but people should know: certificates, sticky
-//! sessions, and the snapshots that a release would delete. These reads run beside the control
-//! loop, so the results have a channel of their own.
+//! Periodically reads data that autoscaling does not need, but that users should know about:
+//! certificates, sticky sessions, and the snapshots that a release would delete. These reads run in
+//! a separate task, so the results are published on a channel of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -98,7 +98,7 @@ impl SeriesState {
     }
 }
 
-/// What a series would do, with the clones that it would add first.
+/// The plan of a series, with the clones that it would add before its first step.
 pub(crate) struct SeriesPreview {
     pub offer: Option<Offer>,
     pub plan: SeriesPlan,

@@ -1,5 +1,5 @@
-//! Lets a control loop share its metrics with the commands that run beside it. Otherwise an open
-//! interface and the first `status` would together use up the requests of a minute.
+//! Lets a control loop share its metrics with commands that run at the same time. Otherwise, an
+//! open interface and the first `status` would together use up the API's rate limit for a minute.
 
 use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -42,7 +42,7 @@ impl Controller {
                 metrics.forget_requests();
             }
 
-            // A slow disk must not delay the decision.
+            // Save on another thread, so that a slow disk does not delay the scaling decision.
             let store = Arc::clone(&store);
             let spec = Arc::clone(&spec);
             spawn_blocking(move || store.save(&spec, metrics));

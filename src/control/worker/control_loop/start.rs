@@ -217,8 +217,9 @@ pub(crate) fn start_with_cache(
     Handle { state, commands, stop }
 }
 
-/// Publishes whether requests are waiting for the API's rate limit during startup. Once each
-/// cluster has finished its first refresh, the cluster tasks publish that instead.
+/// During startup, publishes whether requests are waiting for the API's rate limit. This ends once
+/// every cluster has finished its first refresh, because the cluster tasks publish the API usage
+/// from then on.
 async fn report_first_wait(shared: Arc<Shared>) {
     while timeout(WAIT_CHECK_INTERVAL, shared.stopped.cancelled()).await.is_err() {
         let state = Arc::clone(&shared.state.borrow());
@@ -356,7 +357,8 @@ async fn forward(
             let _ = account.send(command.clone());
         }
         for task in recipients(&command, &tasks, account.is_some()) {
-            // Sending cannot fail, because a task only ends after this function.
+            // Sending cannot fail, because a cluster task only ends after this function has
+            // returned.
             let _ = task.send(command.clone());
         }
     }

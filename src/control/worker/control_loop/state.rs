@@ -86,7 +86,7 @@ pub struct ClusterState {
     /// The group of droplets, if this is a watched group instead of a configured cluster. `spec`
     /// then has only a name, and nothing can be planned or run.
     pub(crate) group: Option<Arc<Group>>,
-    /// The scaling policy with the limits that apply now, and with the schedule of those to come.
+    /// The scaling policy with the limits that apply now, and with the schedule of future limits.
     pub policy: Arc<Policy>,
     pub auto: bool,
     pub connection: ConnectionState,
@@ -105,9 +105,9 @@ pub struct ClusterState {
     pub detail: Option<Arc<DropletDetail>>,
     /// The time of the next refresh, by the server's clock.
     pub next_refresh: Option<Timestamp>,
-    /// All that the last successful refresh has worked out. A group that is only watched has none.
+    /// The result of the last successful refresh. A group that is only watched has no evaluation.
     pub evaluation: Option<Evaluation>,
-    /// What a watched group has instead of an evaluation.
+    /// The result of the last refresh of a watched group, which has no `evaluation`.
     pub(crate) group_report: Option<GroupReport>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
@@ -201,7 +201,7 @@ impl ClusterState {
         self.workload.queue.detach_of(id).map(|entry| &entry.change)
     }
 
-    /// Returns true if a change of this droplet waits, other than its removal.
+    /// Returns true if a change to this droplet is waiting. A waiting scale-down does not count.
     pub(crate) fn has_waiting_change_of(&self, id: DropletId) -> bool {
         self.workload.queue.others().any(|entry| entry.change.droplet() == Some(id))
     }
@@ -236,7 +236,7 @@ impl ClusterState {
         Some(change.plan(observation, spec, policy, options))
     }
 
-    /// Returns what comes next for a goal, once the cluster has been read.
+    /// Returns the next thing to do for a goal, or `None` until the cluster has been read.
     pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
         Some(next(goal, self.situation()?, &Attempts::WHILE_DRAINING))
     }
@@ -261,7 +261,7 @@ impl ClusterState {
         Some(Situation { observation, spec: &self.spec, policy: &self.policy })
     }
 
-    /// Returns the reason of a decision, with the droplets that are its cause.
+    /// Returns the reason for a decision, naming the droplets that have caused it.
     pub(crate) fn why(&self, decision: &Decision) -> String {
         self.explanation(decision).cause.plain()
     }
@@ -329,8 +329,8 @@ impl ClusterState {
         self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
     }
 
-    /// Works out the rest of the evaluation again, after a change to this state or to what was
-    /// observed.
+    /// Recalculates the evaluation after this state or its observation was modified. The decision
+    /// and the findings stay as they are.
     pub fn assess(&mut self) {
         if let Some(Evaluation { observation, decision, findings, .. }) = self.evaluation.clone() {
             self.evaluate(&observation, decision, findings);
@@ -382,7 +382,7 @@ impl ClusterState {
         !self.auto && evaluation.problems.iter().any(|problem| problem.kind == NoticeKind::Overdue)
     }
 
-    /// Describes a refusal, with the droplets that are its cause.
+    /// Describes a refusal, naming the droplets that have caused it.
     pub(crate) fn explain(&self, refusal: &Refusal) -> Advice {
         if let Refusal::MassFailure(failure) = refusal
             && self.cause().is_some_and(|cause| cause.explains_checks)
@@ -452,8 +452,9 @@ pub struct PastMetrics {
     pub droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// The number of serving droplets.
     pub serving: Series,
-    /// From this time on, `serving` has this process's own counts. Earlier ones count the droplets
-    /// that passed the health check, which can include clones that were still being added.
+    /// The time of this process's first refresh. From then on, `serving` has this process's own
+    /// counts. Earlier values count the droplets that passed the health check, which can include
+    /// clones that were still being added.
     pub first_refresh: Option<Timestamp>,
     /// The period that the series cover.
     pub range: Duration,

@@ -1,5 +1,6 @@
 //! Decides whether advice should still suggest replacing a failed clone. Autoscaling adds a clone
-//! by itself if the load requires one, and a replacement would then pay for a second.
+//! by itself if the load requires one, so a replacement on top of that would pay for a second
+//! clone.
 
 use super::expected::ExpectedCluster;
 use super::state::ClusterState;
@@ -8,9 +9,9 @@ use crate::model::cluster::{Advice, DropletId, Observation, Remedy};
 use crate::model::policy::{LoadEstimate, ScalingAction};
 
 impl ClusterState {
-    /// Removes a needless replacement from advice. If the other droplets are enough, the advice
-    /// suggests removing the clone instead. If new clones are already being added, it suggests
-    /// neither.
+    /// Returns the advice without its suggestion to replace a failed clone, if no replacement is
+    /// needed. If the other droplets are enough, the advice suggests removing the clone instead. If
+    /// new clones are already being added, it suggests neither.
     pub(crate) fn without_second_substitute(&self, advice: &Advice) -> Advice {
         if let Some((rest, &Remedy::Replace(id))) = advice.split_alternative()
             && let Some(observation) = self.observation()
@@ -29,7 +30,8 @@ impl ClusterState {
 
     fn are_others_enough(&self, id: DropletId, observation: &Observation) -> bool {
         let load = LoadEstimate::of(observation, &self.policy, observation.serving().count());
-        // A forecast or a learned limit can ask for more than the present load does.
+        // Check the decision too, because a forecast or a learned limit can require more droplets
+        // than the current load does.
         let lacks_droplets = self.decision().is_none_or(|it| it.wanted == ScalingAction::Up);
         observation.can_spare(id, self.policy.min)
             && load.is_some_and(|load| load.is_fine())

@@ -13,8 +13,8 @@ use crate::control::next::clones_to_drain;
 use crate::control::scaling::{DrainAnswer, ask_if_idle};
 use crate::model::cluster::{Droplet, DropletId, Member, Observation};
 
-/// The commands that are running. Dropping this kills them, and the next controller starts them
-/// again.
+/// The drain commands that are running. Dropping this kills them, and the next controller starts
+/// them again.
 #[derive(Default)]
 pub(super) struct Drains {
     tasks: JoinSet<DrainResult>,
@@ -30,7 +30,8 @@ struct DrainResult {
 }
 
 impl Drains {
-    /// Remembers an answer, and logs an error once. Returns true if the clone is idle.
+    /// Records the result of a drain command, and logs its error unless the previous run had the
+    /// same one. Returns true if the clone is idle.
     fn record(&mut self, result: DrainResult, cluster: &str) -> bool {
         let DrainResult { id, name, answer } = result;
         if answer == DrainAnswer::Unknown {
@@ -54,7 +55,8 @@ impl Drains {
         self.errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
 
         self.running.retain(|id, task| {
-            // A command that waits for a droplet would not notice that it was powered off.
+            // Kill the command of a clone that is off, because the command would keep waiting
+            // without noticing that.
             let is_on = clones.iter().any(|clone| clone.droplet.id == *id && !clone.is_off());
             let is_needed = is_on && !task.is_finished();
             if !is_needed {
@@ -97,7 +99,7 @@ impl Controller {
 
         let task = self.drains.tasks.spawn(async move {
             let answer = ask_if_idle(&*cloud, &*hooks, &reloaded, &spec, &droplet).await;
-            // After an error of the API, the next refresh asks again.
+            // An API error leaves the answer unknown, and the next refresh runs the command again.
             DrainResult { id, name: droplet.name, answer: answer.unwrap_or(DrainAnswer::Unknown) }
         });
         self.drains.running.insert(id, task);

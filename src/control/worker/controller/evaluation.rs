@@ -126,7 +126,8 @@ impl Evaluation {
         self.load_text().explain(Some(&self.observation))
     }
 
-    /// Returns true if a limit was learned from the samples, or is stored in an unexpired tag.
+    /// Returns true if there is a learned load limit: one that was just derived from the samples,
+    /// or one that is stored in an unexpired tag.
     pub(crate) fn has_limit_to_forget(&self, spec: &ClusterSpec) -> bool {
         let stored = self.observation.learned_limits(spec);
         self.diagnosis.learned_limit().is_some()

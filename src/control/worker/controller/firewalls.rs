@@ -27,7 +27,8 @@ impl Controller {
         }
     }
 
-    /// Finishes an extension that this or another machine has left unfinished.
+    /// Finishes extending the base droplet's firewalls to the clones, if a tag shows that this or
+    /// another machine has started that and not finished.
     pub(super) async fn finish_extension(&mut self, observation: &Observation) {
         if observation.extension_marker(&self.spec).is_some() {
             Box::pin(self.extend_firewalls(observation)).await;
@@ -35,7 +36,8 @@ impl Controller {
     }
 
     async fn extend_firewalls(&mut self, observation: &Observation) {
-        // The holder of the lock may be extending the firewalls, or undoing that.
+        // Do nothing while the cluster is locked, because the lock's holder may itself be extending
+        // the firewalls, or undoing an extension.
         if observation.lock().is_some()
             || observation.require_known_tags().is_err()
             || upkeep::must_wait(observation, &self.spec)
@@ -67,7 +69,8 @@ impl Controller {
             return short_pause;
         };
         tracing::warn!(cluster, "dropscale {}", error.explain());
-        // Clones with only some of the firewalls may be unable to serve.
+        // Retry soon after a partial failure, because clones that are behind only some of the
+        // firewalls may be unable to serve.
         let is_urgent = error.is_partial && !error.cause.is_unauthorized();
         if is_urgent { short_pause } else { FAILURE_PAUSE }
     }

@@ -12,8 +12,8 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Policy;
 
-/// A single run of `auto` writes no new tag if the last run was this recent, because times are only
-/// shown in minutes.
+/// A run of `auto` without `--watch` records its time in a tag. It keeps the previous run's tag if
+/// that is newer than this, because the time is only shown in minutes.
 const RUN_PRECISION: Duration = Duration::from_secs(60);
 
 /// What a machine announces about its autoscaling.
@@ -52,8 +52,8 @@ pub async fn announce(
     }
 }
 
-/// Writes this machine's heartbeat, and the tag of a single run. Returns false if the heartbeat was
-/// up to date and no tag had to be deleted.
+/// Writes this machine's heartbeat. For `Autoscaling::Once`, also writes the tag that records the
+/// time of this run. Returns false if the heartbeat was up to date and no tag had to be deleted.
 async fn write(
     cloud: &dyn Cloud,
     host: &str,
@@ -78,7 +78,8 @@ async fn write(
 
     let mut outdated_runs: Vec<SingleRun> =
         observation.single_runs(spec).filter(|run| run.host == current.host).collect();
-    // Write the tag of the single run first. A heartbeat without it looks like that of a service.
+    // Write the tag that marks a one-off run before the heartbeat. Without that tag, other machines
+    // would take the heartbeat for that of a running service.
     if autoscaling == Autoscaling::Once {
         let is_recent =
             |run: &SingleRun| run.at <= current.at && elapsed(run.at, current.at) < RUN_PRECISION;
@@ -97,7 +98,8 @@ async fn write(
         let replaced = earlier.into_iter().filter(|heartbeat| **heartbeat != current);
         outdated_tags.extend(replaced.map(|heartbeat| heartbeat.tag(prefix)));
     } else if upkeep::has_failed(observation, spec) {
-        // The last attempt may have written its tag, and failed to delete the earlier ones.
+        // The last attempt may have written the new heartbeat but failed to delete the earlier
+        // ones, so delete them now.
         outdated_tags.extend(earlier.iter().rev().skip(1).map(|heartbeat| heartbeat.tag(prefix)));
     }
     delete_each_tag(cloud, &outdated_tags).await?;

@@ -39,8 +39,8 @@ const MAX_RESULT_AGE: Duration = Duration::from_mins(5);
 
 const PARALLEL_RUNS: usize = 8;
 
-/// The results and the running round for the configured `clone.check`. Dropping this kills the
-/// running hooks.
+/// The results of the configured `clone.check` so far, and the round of checks that is running.
+/// Dropping this kills the running hooks.
 #[derive(Default)]
 pub(super) struct HookWatch {
     command: Option<HookCommand>,
@@ -87,7 +87,8 @@ fn can_be_checked(clone: &Member) -> bool {
     clone.is_active() && !clone.is_unfinished() && !clone.is_rolling()
 }
 
-/// One run of the hook over the unchecked clones and the reference droplets.
+/// One round of `clone.check`. It covers the clones that have joined without passing the hook, and
+/// the reference droplets, which are serving droplets that should pass it.
 struct Round {
     cloud: Arc<ConsistentCloud>,
     hooks: Arc<dyn Hooks>,
@@ -145,8 +146,8 @@ impl Round {
         check_any(&*self.hooks, &self.command, &self.reference_droplets).await
     }
 
-    /// Runs the hook once on each clone, and only keeps those that fail. Returns true if any has
-    /// passed.
+    /// Runs the hook once on each clone, and keeps only the failing clones in `self.clones`.
+    /// Returns true if any clone has passed.
     async fn check_clones(&mut self) -> bool {
         let clones = std::mem::take(&mut self.clones);
         let runs: Vec<_> = clones.iter().map(|clone| self.check_clone(clone)).collect();
@@ -193,8 +194,8 @@ impl Controller {
         }
     }
 
-    /// Repeats the hook on the unchecked clones, and waits for it. Returns true if the next
-    /// evaluation will find a clone that keeps failing.
+    /// Repeats the hook on the clones that have joined without passing it, and waits for the
+    /// results. Returns true if a clone keeps failing, which the next evaluation then sees.
     pub async fn check_unchecked_clones(&mut self, observation: &Observation) -> bool {
         let Some(round) = self.plan_round(observation) else { return false };
         if round.clones.is_empty() {

@@ -8,8 +8,8 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem};
 use crate::model::policy::LoadDiagnosis;
 
-/// The minimum time between two writes, in metric steps. A retry is not urgent, because the limit
-/// can be derived from the samples for hours.
+/// The minimum time between two writes, in metric steps. Retrying a failed write is not urgent,
+/// because the same limit can still be derived from the samples hours later.
 const RETRY_STEPS: u32 = 5;
 
 #[derive(Debug, Default)]
@@ -43,8 +43,8 @@ impl LimitWriter {
         if self.next_write.is_some_and(|next| change.at < next) {
             return;
         }
-        // Also wait after a success, because a stale droplet list would make the write look
-        // missing.
+        // Delay the next write even if this one succeeds. A stale droplet list may not show the new
+        // tag yet, which would cause the same write again.
         self.next_write = change.at.checked_add(spec.timing.metrics_step * RETRY_STEPS).ok();
         if let Err(error) = change.write(cloud).await {
             tracing::warn!(cluster = spec.name, "Cannot store the learned limit: {error}");

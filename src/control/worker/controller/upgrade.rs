@@ -9,7 +9,7 @@ use crate::model::cluster::{ClusterSpec, Droplet, Observation, Role, clone_numbe
 /// What became of the clones of version `2f7c62e`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Upgrade {
-    /// There are none left to adopt.
+    /// No clones are left to adopt.
     Complete {
         /// Whether this call has adopted any clones.
         has_adopted: bool,

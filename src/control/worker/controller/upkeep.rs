@@ -1,6 +1,6 @@
 //! Backs off when DigitalOcean refuses the routine tag changes between operations, such as the
-//! heartbeat. The failure is also recorded, because at a steady load it is the only sign that
-//! scaling would fail too.
+//! heartbeat. The failure is also recorded, because scaling needs tags too. While the load is
+//! steady, nothing else would reveal that a scaling would fail.
 
 use crate::control::observe::UnwrittenTags;
 use crate::io::cloud::CloudError;

@@ -1,4 +1,5 @@
-//! Waits for the outcome of new clones, without the lock.
+//! Waits until new clones have entered service or failed. The cluster is not locked during that
+//! wait.
 
 use super::steps::require_done;
 use super::{Driver, DriverError};
@@ -7,7 +8,7 @@ use crate::control::scaling::OperationState;
 use crate::model::cluster::DropletId;
 
 impl Driver<'_> {
-    /// Waits for the clones that a scale-up has left to start without the lock, and updates the
+    /// Waits for the clones that were still starting when a scale-up ended, and updates the
     /// scale-up's `state` with their outcome.
     pub async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), DriverError> {
         let clones = state.on_their_way();
@@ -46,8 +47,8 @@ impl Driver<'_> {
         end?;
 
         operations.retain(|operation| !operation.was_refused_at_start());
-        // An operation without droplets has failed before it could work on any, which has ended the
-        // goal early.
+        // If the last operation has no droplets, it has failed before it could work on any clone,
+        // and the wait has ended early. Return that failure.
         if let Some(last) = operations.last()
             && last.droplets().next().is_none()
         {

@@ -1,4 +1,5 @@
-//! Watches the server errors before and after a release, when no canary is being judged.
+//! Watches the server errors at two points of a release: while its snapshot is being taken, and
+//! after a rollback.
 
 use tokio::time::{Instant, sleep};
 
@@ -9,12 +10,12 @@ use crate::model::release::{RejectingErrors, ResponsesAfterRollback, find_rise};
 /// The number of past metric samples that a rise in errors is compared with.
 const COMPARED_STEPS: u32 = 60;
 
-/// How many metric steps to wait for a sample from after the rollback. If none has arrived by then,
-/// none will.
+/// How many metric steps to wait for a sample that was taken after the rollback. After that time,
+/// no sample is expected any more.
 const STEPS_AFTER_ROLLBACK: u32 = 3;
 
 impl Controller {
-    /// Resolves when server errors have clearly risen, which may be never.
+    /// Waits until server errors have clearly risen. If they never do, this never returns.
     pub(crate) async fn wait_for_errors(&self, observation: &Observation) -> ReleaseFailure {
         let started_at = self.cloud.clock().now();
         loop {

@@ -140,8 +140,8 @@ impl Driver<'_> {
             && let Ok(ReleaseStart::Write(after)) =
                 deployment.check(seen, spec, &policy.in_force(seen))
         {
-            // Note the release, so that a stale read from before its start is not mistaken for its
-            // end.
+            // Remember the release's number, so that a stale read from before the start does not
+            // make the release seem to have ended.
             self.note_release(&after);
             self.observation = Some(after.into());
         }

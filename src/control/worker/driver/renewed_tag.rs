@@ -1,6 +1,7 @@
-//! Keeps a tag alive while work is in progress: either the reservation of a series, or the lock
-//! request of a waiting change. The tag is renewed in the background, and expires if this process
-//! dies.
+//! Keeps a tag alive while work is in progress. The tag is either the reservation of a series,
+//! which keeps autoscaling from scaling down, or the lock request of a waiting change, which asks
+//! autoscaling to let that change go first. It is renewed in the background, and expires if this
+//! process dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,14 +55,15 @@ pub(crate) struct RenewedTag {
     stop: CancellationToken,
     /// Cancelling this deletes the tag, even if the work is still running.
     pub ended: CancellationToken,
-    /// The tags that may exist, oldest first.
+    /// The versions of the tag that may still exist in the account, oldest first. Each renewal
+    /// writes a new one.
     tags: Vec<String>,
     is_failing: bool,
 }
 
 impl Driver<'_> {
-    /// Marks the start of a series or a replacement, and returns its reservation. The tag is not
-    /// written yet.
+    /// Marks the start of a series or a replacement, and returns its reservation, the tag that
+    /// keeps autoscaling from scaling down meanwhile. The tag is not written yet.
     pub(crate) async fn prepare_reservation(&mut self) -> Result<RenewedTag, DriverError> {
         self.is_series = true;
         let observation = loop {
@@ -177,7 +179,8 @@ impl RenewedTag {
         Ok(())
     }
 
-    /// Deletes the oldest tags, up to the first error. The others expire, or are deleted later.
+    /// Deletes the `count` oldest tags, and stops at the first error. Any tags that remain expire,
+    /// or are deleted by a later call.
     async fn delete_oldest(&mut self, count: usize) {
         for _ in 0..count {
             let deletion = timeout(WRITE_TIMEOUT, self.cloud.delete_tag(&self.tags[0])).await;

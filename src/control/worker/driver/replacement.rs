@@ -58,9 +58,11 @@ enum Fate {
     /// The clone was detached when its deletion was confirmed, but someone has attached it again
     /// since.
     PutBack,
-    /// The clone stays, because the responses have not shown that the new one works.
+    /// The old clone stays, because the load balancer's responses have not shown that the new clone
+    /// works.
     Kept,
-    /// The clone stays, and the new one was removed because server errors rose with it.
+    /// The old clone stays, and the new clone was removed again because server errors rose after it
+    /// was added.
     Preferred,
     Removed,
     /// Another replacement of the same clone has removed it.
@@ -101,7 +103,8 @@ impl Replacement {
         Err(refused(format!("{} was put back meanwhile", clone.name)))
     }
 
-    /// Refuses unless the cluster is still as the confirmed plan has described it.
+    /// Refuses if the user's confirmation no longer applies: the detached clone was attached again,
+    /// or a clone that was only to be deleted may now be needed.
     fn check_consent(
         &mut self,
         observation: &Observation,
@@ -146,7 +149,7 @@ impl Replacement {
                 return format!("{old} was not removed, but is no longer protected").into();
             }
             (None, false) => return format!("{old} was not removed").into(),
-            // Give no advice to remove the old clone, because somebody has just put it back.
+            // Do not advise removing the old clone, because someone has just attached it again.
             (Some(new), false) if self.fate == Fate::PutBack => {
                 return format!("{} was added, and {old} stays", new.name).into();
             }
@@ -303,8 +306,8 @@ impl Driver<'_> {
             if self.is_serving(replacement.droplet.id) {
                 Box::pin(self.test_new_clone(replacement, begin)).await?;
             } else {
-                // The old clone does not serve, so remove it before the check. No capacity is lost,
-                // and the old clone may itself be causing errors.
+                // The old clone does not serve, so remove it before checking for server errors. No
+                // capacity is lost, and the old clone may itself be causing errors.
                 begin(&plan.removal);
                 self.start_removal(replacement, Purpose::RemoveReplaced).await?;
                 return Box::pin(self.test_after_removal(replacement)).await;
@@ -333,8 +336,8 @@ impl Driver<'_> {
         Err(error)
     }
 
-    /// Fails unless the responses show that the new clone works. The old one is gone, so the new
-    /// one stays in any case.
+    /// Fails unless the load balancer's responses show that the new clone works. The old clone is
+    /// already gone, so the new clone stays even after a failure.
     async fn test_after_removal(
         &mut self,
         replacement: &mut Replacement,

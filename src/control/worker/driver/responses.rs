@@ -1,5 +1,5 @@
-//! Waits between two operations until the load balancer's responses show whether the first one has
-//! broken a droplet.
+//! Waits after an operation until the load balancer's responses show whether that operation has
+//! broken a droplet. Only then may the next operation start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::control::scaling::{
 };
 use crate::model::cluster::{Advice, Message, Observation, ToAdvice, start_sentence};
 
-/// How long the result of an addition may be delayed by reading the responses.
+/// The longest time to spend reading the load balancer's responses after a scale-up, because that
+/// read delays the scale-up's result.
 const LONGEST_READ_AFTER_ADDITION: Duration = Duration::from_secs(10);
 
 impl Driver<'_> {
@@ -28,8 +29,9 @@ impl Driver<'_> {
         }
 
         let end = Box::pin(self.wait_for_responses(watch, &observation)).await;
-        // Report an earlier rise even if the newest sample is fine, because the suspect droplet may
-        // simply have left the load balancer.
+        // If the check has failed, report an earlier rise in errors even if the newest sample is
+        // fine. The errors may only have stopped because the broken droplet has left the load
+        // balancer.
         let has_failed_for_rise = end.is_err() && watch.has_seen_rise();
         self.server_errors =
             Some(if has_failed_for_rise { ServerErrors::Risen } else { watch.server_errors() });
@@ -77,8 +79,8 @@ impl Driver<'_> {
             let mut reading = self.read_responses(watch, observation).await?;
             let may_be_outdated = awaited.is_some() && reading == Reading::Fine;
             if may_be_outdated || matches!(reading, Reading::Unknown | Reading::Untested) {
-                // This call waits out an API outage, so read the responses again afterwards for
-                // newer samples.
+                // `require_still_serving` can take long, because it waits out an API outage. So
+                // read the responses again afterwards, to get the newest samples.
                 self.require_still_serving(watch).await?;
                 if !watch.has_droplets() {
                     return Ok(());

@@ -11,7 +11,8 @@ use crate::model::cluster::{DropletId, Nonce, Reservation};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precedence {
     Ours,
-    /// Another replacement goes first, and waits until our reservation is gone.
+    /// Another replacement goes first. It waits until our reservation is gone, so we have to delete
+    /// ours.
     Theirs,
     /// Another replacement has removed the clone.
     Done,
@@ -31,8 +32,9 @@ impl Driver<'_> {
         loop {
             let Some(observation) = self.read_droplets().await? else { continue };
             let Some(member) = observation.member(clone).filter(|it| !it.is_draining()) else {
-                // The clone is gone or being removed. If no other replacement has done that,
-                // continue, so that planning reports why the clone cannot be replaced.
+                // The clone is gone or being removed. If we have seen no other replacement that
+                // could have removed it, go ahead, so that planning reports why the clone cannot be
+                // replaced.
                 return Ok(if has_had_rival { Precedence::Done } else { Precedence::Ours });
             };
 
@@ -42,8 +44,8 @@ impl Driver<'_> {
                 .partition(|reservation| Some(&reservation.nonce) == own);
             let Some(rival) = theirs.iter().min_by_key(|reservation| &reservation.nonce) else {
                 // Wait until a read shows our own reservation, because that read also shows every
-                // earlier one. Continue without it once stale reads can no longer explain its
-                // absence.
+                // reservation that was written earlier. If ours is still missing after the longest
+                // time that reads can be stale, go ahead anyway.
                 let may_be_late = started_at.elapsed() < spec.timing.longest_lag();
                 if own.is_none() || !ours.is_empty() || !may_be_late {
                     return Ok(Precedence::Ours);

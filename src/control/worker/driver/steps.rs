@@ -123,7 +123,8 @@ impl Driver<'_> {
         let state = self.run_step(operation).await?;
         *attempts += 1;
 
-        // If a possible step was refused, another operation has taken the lock first.
+        // If the plan allowed the step but its operation was refused at the start, another
+        // operation has taken the lock first.
         let was_overtaken = was_possible && state.was_refused_at_start();
         if !was_overtaken || *attempts == MAX_ATTEMPTS {
             return Ok(Some(state));
@@ -146,7 +147,8 @@ impl Driver<'_> {
         self.is_current = true;
         let (end, mut operations) = self.pursue(&Goal::Request(operation.clone())).await;
         match end {
-            // The state of an interrupted operation says what it has left behind.
+            // Return the state of an interrupted operation too, because it tells the caller what
+            // was left unfinished.
             Ok(()) | Err(DriverError::Interrupted) => {}
             Err(error) => return Err(error),
         }

@@ -13,12 +13,14 @@ use crate::model::cluster::{DropletId, Metric, Observation};
 use crate::model::policy::rule::target::is_saturated;
 use crate::util::text::capitalize;
 
-/// Autoscaling sees a free lock and takes it within this many refreshes.
+/// The number of refresh intervals within which autoscaling notices that the lock is free, and
+/// takes it if it needs to.
 pub(crate) const REFRESHES_FOR_AUTOSCALING: u32 = 2;
 
 impl Driver<'_> {
     /// Leaves the lock free for a while after a step, so that autoscaling can act. The machine that
-    /// scales may see a need that this one cannot, because it has live samples or other targets.
+    /// autoscales may see a need to scale that this machine cannot see, because it has live samples
+    /// or different targets.
     pub(crate) async fn yield_to_autoscaling(&mut self) -> Result<(), DriverError> {
         let Some(observation) = self.observation.clone() else { return Ok(()) };
         let Some(scaler) = observation.scaled_by() else { return Ok(()) };
@@ -100,7 +102,8 @@ impl Driver<'_> {
             let (end, _operations) = self.pursue(&Goal::IdleOrArrival).await;
             end?;
 
-            // Estimates need the CPU history, which records how many droplets have shared the load.
+            // Read the CPU metric even if the policy does not use it. Load estimates need its
+            // history, which also shows how many droplets have shared the load.
             if self.controller.spec.has_load_balancer() {
                 self.controller.observer.add_essential(Metric::Cpu);
             }
@@ -115,8 +118,8 @@ impl Driver<'_> {
                         self.finish_earlier_additions(clones).await?;
                         continue;
                     }
-                    // Read the errors too, because only they show whether a full CPU is an overload
-                    // or a backup job.
+                    // Read the server errors too, because only they show whether a saturated CPU
+                    // means an overload or something harmless, such as a backup job.
                     if has_full_droplet(&evaluation.observation)
                         && self.controller.observer.add_shown(Metric::Errors)
                     {

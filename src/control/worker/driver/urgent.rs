@@ -31,7 +31,9 @@ impl Driver<'_> {
             if !self.was_locked_out() {
                 return Ok(());
             }
-            // Autoscaling may have started an addition after our last read.
+            // Another operation has taken the lock first. Wait for it only if it is one that this
+            // change waits for, such as an addition that autoscaling has started since our last
+            // read.
             if !may_wait && !self.ask(goal, |it| it.waits_for_turn(change)).await? {
                 return Ok(());
             }
@@ -47,15 +49,17 @@ impl Driver<'_> {
         waiting_tag.during(self.take_next_turn(goal, wait)).await
     }
 
-    /// Finishes an interrupted `up` that a detach has overtaken, because the cluster now needs
-    /// those clones even more. Any other unfinished addition is only reported.
+    /// Finishes an interrupted `up` after a detach has run ahead of it, because with one droplet
+    /// detached, the cluster needs the new clones even more. Any other unfinished addition is only
+    /// reported.
     pub(super) async fn finish_passed_addition(&mut self) {
         let Some(result) = self.result_of_detach_before_up() else {
             return self.report_unattended_clones();
         };
         (self.say)(&advise!("{}. Resuming an earlier operation", result));
 
-        // The command reports the result of the detach, whether or not the recovery succeeds.
+        // Save the result of the detach and restore it afterwards, because the command reports that
+        // result whether or not the recovery succeeds.
         let earlier = mem::take(&mut self.attempts);
         let last_end = self.last_end.take();
         self.is_current = false;
@@ -80,8 +84,8 @@ impl Driver<'_> {
         Some(result.to_advice())
     }
 
-    /// Reports the unfinished clones that an urgent change has overtaken, unless a running service
-    /// will finish them.
+    /// Reports clones whose addition is still unfinished after an urgent change has run ahead of
+    /// it, unless a running service will finish them.
     fn report_unattended_clones(&mut self) {
         let Some(observation) = self.observation.clone() else { return };
         let clones: Vec<&Member> =
@@ -113,7 +117,8 @@ impl Driver<'_> {
             let text = format!("Waiting for {awaited}, because the minimum needs the droplet");
             self.report_once("minimum", text);
 
-            // If the service has stopped, this command has to finish the clones.
+            // Put the clones into service from here, because nothing else will if the service has
+            // stopped.
             self.follow(&Goal::Arrival(needed)).await?;
             self.attempts.operations.clear();
             self.pause_before_next_read().await?;
@@ -134,8 +139,8 @@ impl Driver<'_> {
         self.sleep(self.observation.as_deref().map_or(step_poll, interval)).await
     }
 
-    /// Retries until the change gets the lock. Older versions ignore the lock request, and can take
-    /// the lock first.
+    /// Retries until the change gets the lock. It can take several attempts, because older versions
+    /// of dropscale ignore the lock request and may take the lock first.
     async fn take_next_turn(&mut self, goal: &Goal, mut wait: LockWait) -> Result<(), DriverError> {
         loop {
             self.attempts.operations.clear();

@@ -108,8 +108,8 @@ enum Damage {
 pub struct RollingSeries {
     pub work: RollingWork,
     pub extra_clones: Option<ExtraClones>,
-    /// The droplets that are still to do. After a failed step, its droplets stay at the front,
-    /// unless the command was already started on them.
+    /// The droplets that the series still has to work on. After a failed step, that step's droplets
+    /// stay at the front, unless the command was already started on them.
     pub waiting: VecDeque<SeriesDroplet>,
     pub done: Vec<SeriesDroplet>,
     /// The droplets on which the command was started, but whose step has not succeeded.
@@ -162,7 +162,7 @@ impl RollingSeries {
         series
     }
 
-    /// Adds a droplet at the end, or skips it.
+    /// Appends a droplet to the series, or lists it as skipped if it cannot be rebooted.
     pub fn add(&mut self, member: &Member) {
         let droplet = SeriesDroplet::from(&member.droplet);
         let reason = match self.work {
@@ -175,8 +175,9 @@ impl RollingSeries {
         }
     }
 
-    /// Lists the droplets that a series over the whole cluster leaves out as skipped: unmanaged
-    /// droplets, and those that were added after `chosen` was confirmed.
+    /// For a series over the whole cluster, adds the droplets that it leaves out to `skipped`.
+    /// These are unmanaged droplets, and droplets that were added after the user confirmed
+    /// `chosen`.
     pub(crate) fn name_others(&mut self, chosen: &[SeriesDroplet], observation: &Observation) {
         let skipped = std::mem::take(&mut self.skipped);
         let chosen: BTreeSet<DropletId> = chosen.iter().map(|droplet| droplet.id).collect();

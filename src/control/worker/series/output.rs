@@ -9,7 +9,8 @@ use crate::util::amount::plural;
 use crate::util::ink::Ink;
 use crate::util::text::escape;
 
-/// With more droplets than this, the most common result shows their number instead of their names.
+/// If more droplets than this share the most common result, it is labelled with their number
+/// instead of their names.
 const MAX_NAMES: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +70,7 @@ struct ResultGroup<'a> {
 fn group_equal_results(results: &[DropletResult], style: ResultStyle) -> Vec<ResultGroup<'_>> {
     let mut groups: Vec<ResultGroup> = Vec::new();
     for DropletResult { droplet, result } in results {
-        // Comparing an output is much quicker than describing it.
+        // Compare the raw results first, because that is much quicker than formatting each one.
         if let Some(group) = groups.iter_mut().find(|group| group.result == result) {
             group.droplets.push(droplet);
             continue;

@@ -38,7 +38,7 @@ pub(crate) struct PlanInput<'a> {
 pub(crate) struct SeriesPlan {
     /// The combined plan of all reboots, or `None` for a series that runs a command.
     pub reboots: Option<Plan>,
-    /// The overload that stops the series before its first step.
+    /// The overload that would keep the series from starting its first step, if any.
     pub overload: Option<Overload>,
     /// A warning that a step would strain the other droplets.
     pub load_warning: Option<Advice>,
@@ -181,8 +181,8 @@ impl RollingSeries {
         (series, warnings)
     }
 
-    /// Returns true for a command on one droplet. Like a single reboot, it is left to the user's
-    /// judgement, and does not wait until the load allows it.
+    /// Returns true if the series runs a command on only one droplet. As with a single reboot, the
+    /// user decides whether the load allows that, so the series does not wait for a lower load.
     pub(crate) fn is_single_command(&self) -> bool {
         self.work.command().is_some() && self.waiting.len() == 1 && self.done.is_empty()
     }
@@ -258,7 +258,9 @@ impl RollingSeries {
     }
 }
 
-/// Returns the first warning of the learned limit, which only depends on how many serving droplets leave.
+/// Returns a warning for the first batch whose absence would push the other droplets towards the
+/// learned load limit. Only the number of serving droplets in a batch matters, so each number is
+/// checked once.
 fn find_limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<Warning> {
     let Evaluation { observation, assessment, .. } = evaluation;
     let serving = serving_ids(observation);
@@ -286,7 +288,8 @@ pub(crate) fn series_duration(
     spec: &ClusterSpec,
 ) -> Duration {
     let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-    // Short timeouts suggest fast droplets, and a step then usually takes less than half their sum.
+    // A step usually takes `RETURN_TIME`. Short configured timeouts suggest faster droplets, so
+    // estimate at most half the sum of the timeouts.
     let timing = &spec.timing;
     let step = RETURN_TIME.min((timing.drain + timing.boot + timing.health) / 2);
     let mut total = step * steps;
@@ -294,7 +297,8 @@ pub(crate) fn series_duration(
         let pause = observation.refresh_interval(spec.timing.poll) * REFRESHES_FOR_AUTOSCALING;
         total += pause * steps.saturating_sub(1);
     }
-    // After its first step, a series waits for the next sample of the responses.
+    // After its first step, a series waits for the load balancer's next sample, to see whether
+    // server errors have risen.
     if observation.counts_responses() {
         total += spec.timing.metrics_step;
     }
@@ -307,8 +311,8 @@ fn check_batches(
     observation: &Observation,
     input: PlanInput<'_>,
 ) -> Result<(), SeriesRefusal> {
-    // Unfinished operations are no reason to refuse, because they are finished before each batch
-    // starts.
+    // Skip this check while an earlier operation is unfinished. That is no reason to refuse the
+    // series, because such operations are finished before each batch starts.
     if observation.unfinished().chain(observation.on_their_way()).next().is_some() {
         return Ok(());
     }

@@ -61,7 +61,8 @@ impl SharedResults {
         command: RemoteCommand,
         shell: Arc<dyn RemoteShell>,
     ) -> bool {
-        // This result stays if the operation is cancelled while the command runs.
+        // Store "interrupted" first, so that it remains the result if the operation is cancelled
+        // while the command runs.
         self.lock().insert(droplet.id, SshError::Interrupted.into());
         let result = shell.run(&droplet, &command, pending().boxed()).await;
         let is_success = result.exit == Ok(0);

@@ -54,7 +54,8 @@ impl RollingSeries {
         Some(format!("Skipped: {}", skipped.collect::<Vec<_>>().join(", ")))
     }
 
-    /// Returns the sentences about what is done and what is skipped, and about the responses.
+    /// Returns the sentences that sum up the series: which droplets are done or skipped, what is
+    /// known about server errors, and what became of a temporary clone.
     pub(crate) fn summarise(&self, errors: &ServerErrors) -> Vec<Message> {
         let label = if self.work.command().is_some() { "Done" } else { "Rebooted" };
         let mut messages = Vec::new();
@@ -93,7 +94,7 @@ impl RollingSeries {
         self.waiting.iter().map(argument).collect()
     }
 
-    /// Returns the command line that does the same to the droplets that are left.
+    /// Returns the command line that continues the series on the remaining droplets.
     pub(crate) fn command_for_rest(&self, observation: &Observation) -> ShellCommand {
         let rest = self.arguments_for_rest(observation);
         match &self.work {
@@ -120,9 +121,10 @@ impl RollingSeries {
         ))
     }
 
-    /// Returns the temporary clone if it stays but has missed the command, and the command line
-    /// that runs the command on it. That line can safely use the clone's name instead of its ID,
-    /// because a later clone with the same name would lack the command too.
+    /// Returns the temporary clone if it stays in the cluster although the command has not run on
+    /// it, with a command line that runs the command there. That line can safely use the clone's
+    /// name instead of its ID, because the command would not have run on a later clone of that name
+    /// either.
     pub(crate) fn find_missed_clone(&self) -> Option<(&TemporaryClone, ShellCommand)> {
         let clone = self.temporary_clone.as_ref().filter(|clone| !clone.is_removed())?;
         let command = self.work.command()?;

@@ -22,9 +22,9 @@ use crate::model::policy::{NotReleased, Refusal};
 pub enum SeriesNews<'a> {
     /// The extra clones serve, and the first step follows.
     Started,
-    /// Droplets are done, or were skipped.
+    /// Further droplets have been finished or skipped.
     Advanced(&'a RollingSeries),
-    /// All steps are done, and the temporary clone is left to remove.
+    /// All steps are done, and only the temporary clone still has to be removed.
     StepsDone,
     Removing(&'a Plan),
     RemovalEnded(&'a TemporaryClone),
@@ -155,8 +155,8 @@ impl Driver<'_> {
             }
         };
 
-        // The state is that of a recovery only if the recovery has failed. That ends the series,
-        // but does not count as a reboot.
+        // `state` belongs to a recovery if one had to run first and has failed. That failure ends
+        // the series, but is not listed among its reboots.
         if !state.kind.is_recovery() {
             series.operations.push(state.clone());
         }

@@ -1,6 +1,7 @@
 //! Makes sure that a command runs at most once on each droplet. Once the command has started on a
-//! droplet, that droplet is no longer waiting, whether or not its step succeeds. It is then left
-//! out of the interface's marks, and of the command line that is suggested to continue.
+//! droplet, that droplet is no longer waiting, whether or not its step succeeds. It is then no
+//! longer marked in the interface, and is left out of the suggested command line for continuing the
+//! series.
 
 use super::{Damage, RollingSeries, SeriesDroplet};
 use crate::control::scaling::{OperationState, Outcome};

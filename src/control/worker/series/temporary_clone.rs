@@ -28,8 +28,8 @@ enum Fate {
 }
 
 impl TemporaryClone {
-    /// Returns the clone of a successful scale-up. A failed scale-up reports what it has left
-    /// behind itself.
+    /// Returns the clone that a successful scale-up has added. Returns `None` for a failed
+    /// scale-up, whose own result reports any clone that it has left behind.
     fn of(addition: &OperationState) -> Option<Self> {
         require_done(addition).ok()?;
         let clone = addition.clones.first()?;

@@ -36,7 +36,7 @@ use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Tim
 use crate::model::findings::{Level, Notice, WatchedProblems};
 
 /// How often the task checks for due requests. It is also the shortest time between two batches of
-/// metric requests, so that scrolling costs few of them.
+/// metric requests, so that scrolling through the droplets causes few requests.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The index of the whole account among the watched groups.
@@ -83,7 +83,8 @@ pub(super) struct AccountTask {
     state: AccountOverview,
     needs_publish: bool,
     timing: Timing,
-    /// The account's index among the clusters. All other indices in this task are relative to it.
+    /// The index that commands use for the whole account, which follows the configured clusters.
+    /// Subtracting this offset from a command's index gives the index in `state.watched`.
     offset: usize,
     focus: Option<usize>,
     shown_droplets: Vec<DropletId>,
@@ -283,7 +284,7 @@ impl AccountTask {
     /// Updates the groups from the latest listing. A group that no longer exists keeps its index,
     /// without any droplets.
     fn regroup(&mut self) {
-        // Each listed group is taken out of this map, so that those that are gone remain.
+        // Each listed group is removed from this map, which leaves the groups that no longer exist.
         let mut unlisted = self.places_by_group();
 
         self.state.listed.clear();
@@ -321,8 +322,8 @@ impl AccountTask {
         cluster.connection = ConnectionState::Live;
     }
 
-    /// Combines the groups with their metrics. Only the one with the focus gets a history and
-    /// events.
+    /// Updates the state of each group from the latest listing and metrics. Only the group with the
+    /// focus gets a history and events.
     fn rebuild(&mut self) {
         self.needs_publish = true;
         if !self.state.was_listed() {

@@ -85,8 +85,9 @@ impl AccountTask {
                 interest.add_balancer(group, &[Metric::Errors]);
             }
         }
-        // Wait until the interface has reported its rows. Before that, all groups appear to be off
-        // the screen, and their requests would delay those for the visible rows.
+        // Add the groups that are off the screen only once the interface has reported its rows.
+        // Until then, every group seems to be off the screen, and the requests for all of them
+        // would delay the requests for the visible rows.
         if self.knows_screen {
             for place in self.state.listed.iter().filter(|it| !self.shown_groups.contains(it)) {
                 if let Some(group) = &self.state.watched[*place].group {

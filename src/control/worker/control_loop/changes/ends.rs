@@ -10,7 +10,8 @@ use crate::model::cluster::{Task, advise, elapsed};
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::release::describe_end_briefly;
 
-/// Returns an event for each state that has ended. `previous` is from before this evaluation.
+/// Returns an event for each release, pause or detachment that has ended since `previous`, which is
+/// the cluster's state before this evaluation.
 pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<NewEvent> {
     let observation = &evaluation.observation;
     let Some(before) = previous.observation() else { return Vec::new() };
@@ -54,8 +55,8 @@ fn is_pause(finding: &Finding) -> bool {
     matches!(finding.kind, FindingKind::Paused { .. })
 }
 
-/// Returns true if an operation of a wanted kind is running in this process or has just ended. Such
-/// an operation reports its own events.
+/// Returns true if an operation whose kind matches `is_wanted` is running in this process or has
+/// just ended. Such an operation reports its own events.
 fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
     if state.running().is_some_and(|operation| is_wanted(operation.kind)) {
         return true;

@@ -31,7 +31,7 @@ use crate::model::policy::{Decision, ErrorLevel, Refusal, ScalingAction};
 const CALM: Duration = Duration::from_secs(300);
 
 /// If server errors return within this time after a lasting period of errors, they are reported at
-/// once.
+/// once, without waiting to see whether they last again.
 const RELAPSE: Duration = Duration::from_secs(3600);
 
 /// What has already been reported, to compare the next refresh with.
@@ -40,15 +40,15 @@ const RELAPSE: Duration = Duration::from_secs(3600);
 pub struct Changes {
     /// The droplets of the last refresh.
     droplets: Option<BTreeMap<DropletId, Member>>,
-    /// Droplets that our operations have added or removed, which these operations report
-    /// themselves.
+    /// The droplets that this process's operations have worked on. Their addition or removal gets
+    /// no event here, because those operations report it.
     ignored: BTreeSet<DropletId>,
     /// The number of the last release that was seen to have ended.
     ended_release: Option<u32>,
     /// When the cluster was last scaled, as of the last refresh without an operation.
     scaled_at: Option<Timestamp>,
-    /// Whether this process has started the next release. Its operation then reports the start, so
-    /// a refresh must not report it again.
+    /// Whether this process has started a release that no refresh has shown yet. The operation
+    /// reports that start, so the refresh must not report it again.
     pub is_release_own: bool,
     findings: Vec<Finding>,
     failed_requests: HashMap<FindingKey, FailedRequest>,
@@ -56,7 +56,8 @@ pub struct Changes {
     origins: Origins,
     notices: ReportedNotices,
     errors_lasted_at: Option<Timestamp>,
-    /// Whether the last event about errors was about unanswered requests.
+    /// Whether the server errors that were reported last were requests without any response. The
+    /// event for the end of those errors is worded to match.
     were_errors_unanswered: bool,
     is_clock_off: bool,
     are_requests_low: bool,
@@ -116,8 +117,8 @@ impl Changes {
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
         findings.retain(|finding| !is_bookkeeping(finding));
         if is_autoscaling && observation.is_arrival_due() {
-            // This process is about to finish these clones, so the advice to repair them is
-            // needless.
+            // This process is about to finish adding these clones, so do not report them as partly
+            // created.
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));
@@ -177,7 +178,8 @@ impl Changes {
         let removal_of = |member: &Member| origins::removal(member, observation);
 
         // A whole removal can fit between two refreshes, so a missing clone may never have been
-        // seen draining. A scale-down or a release then explains why it is gone.
+        // seen draining. If a scale-down or a release has run meanwhile, assume that it has removed
+        // the clone, and do not warn that the clone was lost.
         let is_growing = !added.is_empty() || observation.members.iter().any(Member::is_pending);
         let has_scaled_down = has_scaled && !is_growing;
         let (removed, lost): (Vec<_>, Vec<_>) = missing.into_iter().partition(|member| {
@@ -207,7 +209,8 @@ impl Changes {
         events
     }
 
-    /// Returns the members that `other` lacks, apart from those of our own operations.
+    /// Returns the members that `other` lacks, except for droplets that this process's operations
+    /// have worked on.
     fn only_in(
         &self,
         members: &BTreeMap<DropletId, Member>,
@@ -221,7 +224,8 @@ impl Changes {
             .collect()
     }
 
-    /// Returns true if scaling has started since the last refresh without an operation.
+    /// Returns true if a scaling has started since the last refresh that found the cluster
+    /// unlocked.
     fn has_scaled(&mut self, observation: &Observation) -> bool {
         let previous = self.scaled_at;
         let newest = observation.cooldown_tags.iter().map(|cooldown_tag| cooldown_tag.at).max();
@@ -245,8 +249,8 @@ impl Changes {
         self.ended_release != previous
     }
 
-    /// Returns the findings, but reports a failed request only once it has kept failing for
-    /// [`CALM`]. It is forgotten after the same time without a failure.
+    /// Returns the findings, but includes a failed request only once it has kept failing for
+    /// [`CALM`]. The request stays included until it has not failed for the same length of time.
     fn without_single_failures(&mut self, findings: &[Finding], now: Timestamp) -> Vec<Finding> {
         let (failed, mut lasting): (Vec<_>, Vec<_>) =
             findings.iter().cloned().partition(is_failed_request);
@@ -267,7 +271,8 @@ impl Changes {
     }
 
     /// Returns a finding as soon as server errors return after a lasting period of errors. The end
-    /// of that period has been reported, so the log would otherwise say that all is well.
+    /// of that period has been reported, so the log would otherwise suggest that the errors are
+    /// over.
     fn find_returning_errors(&mut self, situation: Situation<'_>) -> Option<Finding> {
         let Situation { observation, spec, policy } = situation;
         match ErrorLevel::of(observation, &spec.timing, policy) {
@@ -390,8 +395,8 @@ impl Changes {
         events
     }
 
-    /// Reports a recommendation that nothing acts on. It is not repeated if only its numbers
-    /// change.
+    /// Returns an event if the policy recommends scaling and this process does not carry that out.
+    /// The event is not repeated if only the recommendation's numbers change.
     fn compare_decision(
         &mut self,
         decision: &Arc<Decision>,

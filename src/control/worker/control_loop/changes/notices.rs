@@ -11,8 +11,8 @@ use crate::model::cluster::{DropletId, elapsed};
 use crate::model::findings::{Level, Notice, NoticeKind};
 use crate::model::policy::{Harm, LoadSource};
 
-/// A notice ends after this many steps of the metrics without it, so that a value near a limit is
-/// not reported again and again.
+/// A notice counts as ended once it has been absent for this many metric steps, so that a value
+/// that hovers near a limit is not reported again and again.
 const CALM_STEPS: u32 = 5;
 
 #[derive(Debug, Default)]
@@ -22,10 +22,11 @@ pub struct ReportedNotices {
 
 #[derive(Debug)]
 struct Reported {
-    /// The highest level so far.
+    /// The highest level that the notice has had so far.
     level: Level,
     seen_at: Timestamp,
-    /// The name of its droplet, which may have left the cluster when the notice ends.
+    /// The name of the notice's droplet. It is stored because the droplet may have left the cluster
+    /// by the time the notice ends.
     name: Option<String>,
 }
 
@@ -44,7 +45,7 @@ impl ReportedNotices {
         if let Some(cause) = evaluation.cause()
             && cause.kind.is_worth_an_event()
         {
-            // Use a warning in serious cases, because the log omits informational findings and has
+            // Report a serious cause as a warning. The log omits informational findings, but it has
             // to say why requests fail.
             let is_serious = evaluation.assessment.harm.is_none_or(Harm::is_severe);
             let level = if is_serious { Level::Warning } else { Level::Info };
@@ -79,7 +80,8 @@ impl ReportedNotices {
                 return true;
             }
             let NoticeKind::Diagnosis(cause) = kind else { return false };
-            // A notice does not end while metrics are missing, or while its harm continues.
+            // A notice does not end while metrics are missing. A notice about a cause that all
+            // droplets share also stays while visitors still get errors or slow responses.
             if !diagnosis.is_measured() || (cause == LoadSource::Shared && diagnosis.has_harm()) {
                 return true;
             }

@@ -12,8 +12,8 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{Finding, FindingKey, FindingKind, Notice, NoticeKind};
 
-/// The operation behind each finding. It is stored, because the droplet's tags are gone when the
-/// finding ends.
+/// The operation that has caused each finding. It is stored, because the tags that identify the
+/// operation are gone by the time the finding ends.
 #[derive(Debug, Default)]
 pub struct Origins {
     by_finding: HashMap<FindingKey, Origin>,
@@ -136,7 +136,8 @@ pub fn release(observation: &Observation) -> Option<Nonce> {
     Some(observation.release_record()?.operation())
 }
 
-/// Returns the operation that has deleted a droplet. `member` is how the last refresh has seen it.
+/// Returns the operation that has deleted a droplet. `member` is the droplet as the previous
+/// refresh showed it.
 pub fn removal(member: &Member, observation: &Observation) -> Option<Nonce> {
     if member.is_draining() {
         return Some(WorkRecord::in_progress(&member.droplet)?.nonce);

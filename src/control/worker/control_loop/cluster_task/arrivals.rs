@@ -7,13 +7,14 @@ use crate::model::cluster::{Arrival, DropletId, Observation};
 
 pub struct PendingAddition {
     clones: Vec<DropletId>,
-    /// Whether these clones decide if a scale-up counts as a success.
+    /// Whether the scale-up that created these clones is still to be counted as a success or a
+    /// failure, depending on whether they enter service.
     decides_result: bool,
 }
 
 impl ClusterTask<'_> {
-    /// Remembers the clones that an ended operation has left starting. Returns true if the
-    /// operation can only be counted once their outcome is known.
+    /// Remembers the clones that were still starting when an operation ended. Returns true if the
+    /// operation can only be counted as a success or a failure once their outcome is known.
     pub(super) fn await_arrivals(&mut self, operation: &OperationState) -> bool {
         let clones = operation.on_their_way();
         if clones.is_empty() {

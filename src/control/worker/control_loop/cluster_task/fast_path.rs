@@ -8,7 +8,8 @@ use crate::io::live::LoadWatch;
 use crate::model::cluster::LiveLoad;
 use crate::model::policy::Surge;
 
-/// The samples of a running fast path.
+/// The state of the fast path, which reads live samples of the load to notice a surge between two
+/// refreshes.
 pub(super) struct FastPath {
     pub watch: LoadWatch,
     pub latest: Option<LiveLoad>,

@@ -68,10 +68,11 @@ pub(super) struct PersistentState {
     /// The droplet whose details are shown.
     inspected: Option<DropletId>,
     queue: Queue,
-    /// A shared copy of the queued resize, from which the running operation can take it.
+    /// A copy of the queued resize that is shared with the running operation. An operation that
+    /// applies the resize removes it from here.
     resize: WaitingResize,
-    /// The lock request that tells other machines about a waiting change, and its urgency. Dropping
-    /// the guard deletes the tag.
+    /// The guard of the tag that asks other machines to yield the lock to a waiting change, and the
+    /// urgency in that tag. Dropping the guard deletes the tag.
     waiting_tag: Option<(DropGuard, Urgency)>,
     head_start_until: Option<Instant>,
     pending_additions: Vec<PendingAddition>,
@@ -143,14 +144,15 @@ pub(super) struct ClusterTask<'a> {
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationEnd>>,
     controls: OperationControls,
-    /// Holds back a stop from interrupting the running operation. The token is cancelled once this
-    /// task has handled its last command, or is dropped.
+    /// A stop only interrupts the running operation once this token is cancelled. That happens when
+    /// this task has handled its last command or is dropped, so a last command, such as putting a
+    /// clone back, can still reach the operation.
     may_interrupt: DropGuard,
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
     observed_at: Instant,
-    /// Operations that run alongside `operation`: pauses, changes of the limits, a detach during an
-    /// open lock, and operations that are only waiting.
+    /// Operations that run alongside `operation`: pauses, changes of the limits, a detach that runs
+    /// while `operation` only waits, and earlier operations that are themselves only waiting.
     beside: JoinSet<Result<OperationState, JoinError>>,
     /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
@@ -227,8 +229,9 @@ impl<'a> ClusterTask<'a> {
         }
     }
 
-    /// Runs until all command senders are dropped, or until it can be restarted with the
-    /// configuration that it returns. `restart` says why the previous task has ended.
+    /// Runs until all command senders are dropped, and then returns `None`. After a reload, returns
+    /// the new configuration as soon as no operation runs, so that the caller can restart the task
+    /// with it. `restart` says why the previous task has ended.
     pub async fn run(mut self, restart: Option<Cancellation>) -> Option<ClusterSetup> {
         if let Some(why) = restart {
             self.give_up_queue(why);
@@ -343,7 +346,8 @@ impl<'a> ClusterTask<'a> {
             return;
         }
 
-        // Announce this first, because `announce` does nothing once autoscaling is off.
+        // Tell other machines before `state.auto` changes, because `announce` does nothing once
+        // autoscaling is off.
         if !on {
             tokio::spawn(self.announce(Autoscaling::Off));
         }
@@ -530,7 +534,8 @@ impl<'a> ClusterTask<'a> {
         if may_scale {
             controller.watch_hook(observation);
         }
-        // With autoscaling off, still drain after an operation that the user has started here.
+        // With autoscaling off, still run the drain commands if the user has started an operation
+        // in this process, because it may have left queue workers finishing their jobs.
         if may_scale || self.state.operation.is_some() {
             controller.start_drains(observation);
         }

@@ -26,19 +26,20 @@ use crate::model::cluster::{Advice, ClusterSpec, DropletId, Lock, Nonce, Observa
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
-/// How long a pause, a change of limits or the return of a clone may continue after a stop, because
-/// no other machine would finish them. The terminal interface waits only a little longer for the
-/// result.
+/// How long a pause, a change of limits or the cancellation of a clone's removal may continue after
+/// a stop. They get this time because no other machine would finish them. The terminal interface
+/// waits only a little longer for the result.
 const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 /// What the control loop shares with the running operation, or with the last one.
 pub(super) struct OperationControls {
     pub handle: OperationHandle,
-    /// Dropping this silences the operation's progress reports. That happens when the next
-    /// operation starts, even if this one is still waiting in the background.
+    /// Dropping this guard silences the operation's progress reports. It is dropped when the next
+    /// operation starts, even if the earlier operation is still waiting in the background.
     progress_guard: DropGuard,
     is_setting_limits: bool,
-    /// The release that the operation starts, if a snapshot was taken for it.
+    /// The release that the operation starts, if a snapshot was taken for it. If the start fails,
+    /// the user is told how to release that snapshot later.
     pub unreleased: Option<Deployment>,
 }
 
@@ -88,8 +89,9 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Runs an operation that needs no lock. It is not stored in `state.operation`, because that
-    /// field decides which work is continued while autoscaling is off.
+    /// Runs an operation that needs no lock, alongside any other. It is not stored in
+    /// `state.operation`, because `requested_goals` uses that field to decide which work to
+    /// continue while autoscaling is off.
     pub(super) fn run_beside(&mut self, operation: Operation) {
         let runner = self.runner.fork();
         let stopped = self.shared.stopped.clone();
@@ -105,12 +107,13 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Runs a detach while the current operation is waiting with an open lock. That operation
-    /// remains the current one, because the user can still extend or cancel it.
+    /// Runs a detach while the current operation has opened its lock, which means that it only
+    /// waits and lets a detach run. The waiting operation remains the current one, because the user
+    /// can still extend or cancel it.
     pub(super) fn start_beside_open_lock(&mut self, operation: Operation) {
         self.persistent.queue.continue_beside(&operation);
-        // Only the end of the last attempt is logged, and no start, because each attempt has its
-        // own ID.
+        // The detach may take several attempts, each with its own operation ID. So no start is
+        // logged, only the end of the last attempt.
         let droplet = operation.change.droplet();
 
         let runner = self.runner.fork();
@@ -123,8 +126,8 @@ impl ClusterTask<'_> {
                 let report = Arc::new(|_: &OperationState| {});
                 let end =
                     runner.fork().run(operation.clone(), handle, report, stopped.clone()).await;
-                // Retry if the lock was unavailable, because the other operation may just have
-                // closed it to make a change.
+                // Retry if the lock was unavailable. The other operation may just have ended its
+                // wait, and locked the cluster again to make a change.
                 if !end.was_locked_out() || Instant::now() >= deadline {
                     return Ok(end.state);
                 }
@@ -138,8 +141,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Moves the running operation to the background once it has released or opened the lock, so
-    /// that the next operation can start.
+    /// Moves the running operation to the background, so that the next operation can start. The
+    /// operation must have released its lock, or opened it to let urgent work run while it waits.
     pub(super) fn continue_beside(&mut self) {
         let Some(running) = self.operation.take() else { return };
         self.beside.spawn(async move { Ok(running.await?.state) });
@@ -155,9 +158,9 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Returns true if a scale-up is due while this task's scale-down is waiting with an open lock.
-    /// The scale-down only moves to the background then, because the user can cancel it for as long
-    /// as it is the current operation.
+    /// Returns true if a scale-up is due, and could run while this task's scale-down only waits.
+    /// The scale-down is moved to the background only in that case, because the user can no longer
+    /// cancel it there.
     pub(super) fn is_removal_in_the_way(&self, evaluation: &Evaluation) -> bool {
         let is_removing =
             self.state.workload.current.as_ref().is_some_and(|it| it.kind() == Kind::Down);
@@ -189,7 +192,8 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Waits for the short operations that may finish after a stop, and publishes their results.
+    /// After a stop, waits for the short operations that are allowed to finish (see `STOP_GRACE`),
+    /// and publishes their results.
     pub(super) async fn finish_brief_work(&mut self) {
         let is_brief =
             self.controls.is_setting_limits || self.controls.handle.reversible.has_request();
@@ -259,8 +263,10 @@ impl ClusterTask<'_> {
 
     /// Continues the work that the user has requested in this process, while autoscaling is off:
     /// new clones that are still starting, queue workers that are finishing their jobs, and a
-    /// release. A successful manual scaling also retries stuck droplets, and a detach resumes an
-    /// interrupted `up`.
+    /// release.
+    ///
+    /// After a successful manual scaling, this also retries droplets whose recovery has failed.
+    /// After a detach, it resumes an interrupted `up` that the detach ran ahead of.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         for goal in self.requested_goals(&evaluation.observation) {
             if let Some(Next::Do(due)) = self.state.next(&goal)
@@ -353,15 +359,17 @@ impl ClusterTask<'_> {
 
         let mut droplets = seen.next_to_recover();
         if droplets.is_empty() {
-            // A replacement reads the cluster itself, so it can start to finish its clone before
-            // our last refresh shows that the clone is ready.
+            // A replacement reads the cluster on its own schedule. It can therefore start the
+            // recovery that puts its new clone into service before this task has seen that the
+            // clone is ready.
             droplets.extend(seen.members.iter().find(|member| member.is_being_added()));
         }
         droplets.into_iter().filter_map(|member| seen.unfinished_operation(member)).collect()
     }
 
-    /// Returns a reporter that shortens the reason of a running operation to its cause. The droplet
-    /// counts in the full reason soon become outdated, so the screen shows its own.
+    /// Returns a reporter that replaces the full reason of a running operation with the shorter
+    /// `cause`. The full reason contains droplet counts that soon become outdated, and the screen
+    /// shows the current counts anyway.
     fn reporter_with_cause(&self, cause: String) -> Reporter {
         let report = Arc::clone(&self.reporter);
         let superseded = self.controls.progress_guard.token().clone();
@@ -384,7 +392,7 @@ impl ClusterTask<'_> {
         }
         self.state.operation = Some(Arc::new(operation));
 
-        // The operation may just have taken the waiting resize.
+        // Publish the queue too, because the operation may just have taken over the waiting resize.
         self.publish_queue();
     }
 
@@ -420,7 +428,9 @@ impl ClusterTask<'_> {
         self.log(end.of_operation(&operation.nonce).part_of(origins));
     }
 
-    /// Returns the kind that describes what an operation has actually done.
+    /// Returns the kind under which an operation's end is logged. It differs from the operation's
+    /// own kind if queue workers are left finishing their jobs, or if a release step belongs to a
+    /// rollback.
     fn logged_kind(&self, operation: &OperationState, outcome: &Outcome) -> Kind {
         let waits_for_jobs = outcome.is_done() && operation.left_finishing().next().is_some();
         if waits_for_jobs {
@@ -482,15 +492,16 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true if a scaling or a recovery has fully succeeded. Only that triggers a retry of stuck
-/// droplets, so a failed retry does not trigger another.
+/// Returns true if a scaling or a recovery has fully succeeded. Only such a success triggers a
+/// retry of the droplets whose recovery has failed, so a failed retry does not trigger another.
 fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind, Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)
         && operation.on_their_way().is_empty()
 }
 
-/// Returns true if a detach has overtaken an interrupted `up` that no other process will finish.
+/// Returns true if `operation` is a successful detach that ran ahead of an interrupted `up`, and no
+/// other process will finish that `up`.
 fn has_passed_addition(
     operation: &OperationState,
     observation: &Observation,

@@ -1,4 +1,5 @@
-//! Replaces a clone for the interface, as a `workflow`.
+//! Replaces a clone for the terminal interface. The replacement runs in a separate task, which
+//! `workflow` connects to the cluster task.
 
 use std::sync::Arc;
 
@@ -22,8 +23,8 @@ pub struct RunningReplacement {
     pub(super) workflow: Workflow<Removal>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
-    /// The clone that the scale-down removes. That is the new clone if server errors have risen
-    /// with it.
+    /// The clone that the replacement's scale-down removes. It is normally the old clone, but it is
+    /// the new one if server errors have risen since the new one was added.
     leaving: DropletId,
 }
 
@@ -42,7 +43,8 @@ impl ClusterTask<'_> {
         if self.find_replaceable(confirmed.droplet).is_ok() {
             self.request_change(WaitingChange::Replacement(confirmed));
         } else {
-            // The replacement is impossible, and starting it logs the reason.
+            // The replacement is impossible. Do not queue it, but call `start_replacement`, which
+            // only logs the reason.
             self.start_replacement(confirmed);
         }
     }
@@ -99,15 +101,18 @@ impl ClusterTask<'_> {
             }
             Some(WorkflowEvent::Own(Removal(clone))) => running.leaving = clone,
             Some(WorkflowEvent::Message(level, text)) => {
-                // List the message under the last step, because other machines only know the steps,
-                // and all should show the same rows.
+                // List the message under the replacement's last operation. Other machines only see
+                // the operations, so a separate row would make this machine's list differ from
+                // theirs.
                 let operation = running.announced.clone();
                 let message = EventKind::Finding { level, droplet, text };
                 self.log(NewEvent { operation, ..message.into() });
             }
             None => {
                 self.persistent.replacement = None;
-                // A step that has not reported its end would hold up every later change.
+                // If the replacement has ended without reporting the end of its operation, mark the
+                // operation as failed. It would otherwise seem to run forever, and hold up every
+                // later change.
                 if self.operation.is_none() && self.state.running_change().is_some() {
                     mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 }

@@ -33,8 +33,9 @@ impl ClusterTask<'_> {
         self.schedule();
     }
 
-    /// Reads the base droplet, whose tags hold the lock and the records of all machines, and
-    /// refreshes if those tags have changed. If the request fails, the refresh reports why.
+    /// Reads only the base droplet, whose tags hold the lock and the operation records of all
+    /// machines. Refreshes the cluster if those tags have changed. A failed read also causes a
+    /// refresh, which then reports the error.
     pub(super) fn read_lock(&mut self) {
         let Some(base) = self.state.observation().and_then(Observation::base_member) else {
             return;
@@ -53,11 +54,12 @@ impl ClusterTask<'_> {
         });
     }
 
-    /// Returns the time between two refreshes of a small cluster.
+    /// Returns the time between two refreshes. For a large cluster, `next_regular_refresh`
+    /// lengthens it.
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
         let awaits_lock = self.persistent.queue.needs_lock();
-        // Poll often while another machine has requested the lock, so that autoscaling resumes as
+        // Poll often while a person's change has requested the lock, so that autoscaling resumes as
         // soon as that change is done.
         let observation = self.state.observation();
         let awaits_person = self.state.auto
@@ -120,8 +122,8 @@ impl ClusterTask<'_> {
 
     fn next_regular_refresh(&self) -> Instant {
         let interval = self.refresh_interval();
-        // A large cluster has a longer interval. Count that one from the start of the last refresh,
-        // because the refresh itself takes much of it.
+        // A large cluster has a longer interval. Count the longer interval from the start of the
+        // last refresh, because refreshing a large cluster takes up much of that time.
         let stretched = match self.state.observation() {
             Some(observation) => observation.refresh_interval(interval),
             None => interval,

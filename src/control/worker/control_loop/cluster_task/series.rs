@@ -1,4 +1,5 @@
-//! Runs a series for the interface, as a `workflow`.
+//! Runs a series of reboots or commands for the terminal interface. The series runs in a separate
+//! task, which `workflow` connects to the cluster task.
 
 use std::sync::Arc;
 
@@ -94,8 +95,8 @@ impl ClusterTask<'_> {
         self.change_series(|state| state.is_halting = true);
     }
 
-    /// Stops the series after its present step, because a release replaces the droplets that are
-    /// left.
+    /// Stops the series after its current step, because a release is about to replace the droplets
+    /// that the series has not reached yet.
     pub(super) fn halt_series_for_release(&mut self) {
         if let Some(running) = &mut self.persistent.series {
             running.is_stopped_by_release = true;
@@ -240,10 +241,11 @@ async fn drive(
         Err(DriverError::Stopped) if driver.stop.after_step.is_cancelled() => None,
         Err(error) => {
             let failure = series.describe_failed_command(&error, driver.last_end.as_ref());
-            // After a stop, the process exits too soon for another operation.
+            // Put the droplets of a failed command back into service. Skip that after an immediate
+            // stop, because the process exits before another operation could finish.
             if failure.is_some() && !driver.stop.now.is_cancelled() {
                 // Ignore the result. The recovery logs its own event, and a droplet that stays out
-                // is reported as a problem of the cluster.
+                // of the load balancer is reported as a problem of the cluster.
                 let _ = driver.put_back_after_command().await;
             }
             Some(failure.unwrap_or_else(|| error.describe()))

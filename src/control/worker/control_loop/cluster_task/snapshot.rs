@@ -17,7 +17,7 @@ use crate::model::policy::Warnings;
 use crate::model::release::Deployment;
 
 impl ClusterTask<'_> {
-    /// Starts the snapshot, and lets its release wait for it.
+    /// Queues a release that needs a snapshot, and starts taking that snapshot.
     pub(super) fn request_snapshot(&mut self, change: WaitingChange) {
         let actions = self.persistent.queue.wait(change, Warnings::default());
         self.carry_out(actions);

@@ -77,7 +77,9 @@ impl ClusterTask<'_> {
         self.shared.update(self.index, |published| published.clone_from(&self.state));
     }
 
-    /// Starts the change of a lane if nothing is in its way, and its plan has gained no warning.
+    /// Starts the change that waits in a lane, if nothing is in its way. If its plan has gained a
+    /// warning since the confirmation, the change is cancelled instead, and the user has to confirm
+    /// it again.
     pub(super) fn start_due(&mut self, lane: Lane) {
         self.publish_queue();
         let Some(entry) = self.persistent.queue.due(lane).cloned() else { return };
@@ -123,8 +125,8 @@ impl ClusterTask<'_> {
         };
 
         let mut actions = self.persistent.queue.end_operation(end.was_locked_out(), &obstacle);
-        // Another process has already added the droplets, but the user's limits that keep them
-        // still have to be written.
+        // Another process has already reached the requested droplet count. The temporary limits
+        // that the user has confirmed to keep that count still have to be written.
         if let [Action::EndResize(resize), ..] = &actions[..]
             && matches!(end.outdated(), Some(Outdated::Reached { .. }))
         {
@@ -167,8 +169,8 @@ impl ClusterTask<'_> {
 
     /// Records a confirmed change that will not start, and reports it.
     pub(super) fn cancel(&mut self, change: &WaitingChange, why: Cancellation) {
-        // The running operation can take the resize at any moment. If it already has, it is too
-        // late to cancel.
+        // The running operation can take over the resize at any moment. If it already has, it is
+        // too late to cancel the resize.
         if let Some(resize) = change.resize()
             && self.persistent.resize.replace(None).is_none()
         {
@@ -181,7 +183,7 @@ impl ClusterTask<'_> {
         let droplet = change.droplet().and_then(|id| self.state.observation()?.droplet(id));
         self.runner.record_cancellation(change.kind(), droplet, why);
         let event = match (why, change.awaited_snapshot()) {
-            // The caller has reported these, with their cause.
+            // The caller reports these cancellations itself, because it knows the details.
             (Cancellation::Unconfirmed | Cancellation::FailedSnapshot, _) => return,
             (Cancellation::Withdrawn, _) => {
                 let (verb, object) = change.action(self.state.observation());
@@ -229,7 +231,8 @@ impl ClusterTask<'_> {
         self.persistent.head_start_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Returns the new clones without which the minimum refuses a waiting change.
+    /// Returns the new clones that a queued change waits for, because the change would take the
+    /// cluster below its minimum without them.
     pub(super) fn needed_clones(&self) -> Vec<DropletId> {
         for entry in self.persistent.queue.others() {
             if let Some(StartTime::AfterAddition(clones)) =
@@ -244,12 +247,13 @@ impl ClusterTask<'_> {
     /// Returns the warnings that the confirmation dialog would show now. Returns `None` if the plan
     /// is refused, because the operation reports that itself.
     fn warnings(&self, change: &WaitingChange) -> Option<Warnings> {
-        // Each step of a release checks the cluster itself, and so does a resize.
+        // A release and a resize are never confirmed again, because their operations check the
+        // cluster themselves.
         if change.kind().whole() == Kind::Deploy || !change.may_wait() {
             return None;
         }
-        // Never ask again for a detach. The droplet may be failing requests, so no warning is worth
-        // the delay.
+        // Never ask the user to confirm a detach again. The droplet may be failing requests, so no
+        // warning is worth the delay.
         if change.taken_out().is_some() {
             return None;
         }
@@ -265,8 +269,9 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Returns the urgency to announce for the waiting changes. During an open lock, it is lowered
-    /// if a preemption would not let them start any sooner.
+    /// Returns the urgency to announce for the waiting changes. While the lock's holder only waits
+    /// and lets some others run, the urgency is lowered if the changes need that holder to end.
+    /// Preempting an addition would not let them start any sooner.
     fn urgency_of_queue(&self) -> Urgency {
         let urgency = self.persistent.queue.urgency();
         let Some(observation) = self.state.observation() else { return urgency };
@@ -278,8 +283,9 @@ impl ClusterTask<'_> {
         self.persistent.queue.urgency_beside_open_lock()
     }
 
-    /// Tells the holder of the lock that a change is waiting: directly if the holder is this task's
-    /// operation, and with a lock request otherwise.
+    /// Tells the holder of the lock that a change is waiting. This task's own operation is told
+    /// directly. Any other holder is told through a lock request, which is a tag on the base
+    /// droplet.
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.persistent.queue;
         let needs_lock = queue.needs_lock();

@@ -19,7 +19,7 @@ use crate::control::worker::driver::stop::StopRequest;
 use crate::model::cluster::Advice;
 use crate::model::findings::Level;
 
-/// A running workflow, as the task sees it.
+/// The cluster task's side of the connection to a running series or replacement.
 pub(super) struct Workflow<E> {
     /// This channel closes when the workflow has ended.
     pub events: mpsc::UnboundedReceiver<WorkflowEvent<E>>,

@@ -57,9 +57,10 @@ enum Wait {
     Clones,
     /// The end of the running operation, here or on another machine.
     Turn,
-    /// Like `Turn`, for a resize whose recovery has already run.
+    /// Like `Turn`, for a resize that has already waited for a recovery. It then starts without
+    /// another recovery.
     TurnAfterRecovery,
-    /// The end of the recovery that was started for it.
+    /// The end of the recovery that finishes an interrupted operation before this entry can run.
     Recovery,
     /// The lock. The entry's operation has started to acquire it, but another machine can still get
     /// it first.
@@ -91,12 +92,11 @@ pub enum Action {
     /// Run this recovery first.
     Recover(Operation),
     Cancel(WaitingChange, Cancellation),
-    /// The resize's operation has ended before it could apply the resize, and has already reported
-    /// why.
+    /// Drop this resize. Its operation has ended without applying it, and has already reported why.
     EndResize(Resize),
 }
 
-/// Says why a change cannot follow the operation that has just ended.
+/// Returns why a change cannot follow the operation that has just ended, or `None` if it can.
 type Obstacle<'a> = &'a dyn Fn(&WaitingChange) -> Option<Cancellation>;
 
 #[derive(Debug, Clone, Default)]
@@ -105,7 +105,7 @@ pub struct Queue {
     /// Whether the last operation belonged to a confirmed change, and found that another machine
     /// had taken the lock first.
     pub was_locked_out: bool,
-    /// How many detaches have been confirmed.
+    /// How many detaches have been confirmed. This count numbers their lanes.
     detaches: u64,
 }
 
@@ -164,8 +164,9 @@ impl Queue {
         if entry.lane != Lane::Resize {
             actions.extend(self.cancel(entry.lane, Cancellation::Superseded));
         } else if self.addition().is_none() {
-            // A new resize goes behind the changes that already wait. It only keeps an earlier
-            // position if it adjusts a waiting addition.
+            // A new resize starts after the changes that are already waiting. A resize that
+            // replaces a waiting addition skips this, and so keeps that addition's place in the
+            // order.
             for earlier in self.entries.values_mut() {
                 earlier.follows_addition = false;
             }
@@ -174,7 +175,8 @@ impl Queue {
         actions
     }
 
-    /// Starts a confirmed change that has nothing to wait for, except perhaps this recovery.
+    /// Starts a confirmed change that does not have to wait for its turn. If there is a `recovery`,
+    /// that runs first.
     fn start_now(
         &mut self,
         change: WaitingChange,
@@ -201,8 +203,8 @@ impl Queue {
             _ => (Wait::Lock, Action::Run(entry.change.clone())),
         };
 
-        // A detach that runs during another change's open lock must not overwrite that change's
-        // `Started` entry.
+        // A detach can run while another change has started and only waits. The detach must not
+        // overwrite that change's `Started` entry.
         let is_beside =
             entry.change.taken_out().is_some() && self.entries.contains_key(&Lane::Started);
         // A replacement needs no entry, because its driver waits for the lock.
@@ -245,7 +247,8 @@ impl Queue {
         actions
     }
 
-    /// Notes which of the waiting changes have to wait for clones.
+    /// Updates which entries wait for new clones. An entry that no longer does waits for its turn
+    /// again.
     pub fn review(&mut self, awaits_clones: impl Fn(&WaitingChange) -> bool) {
         for entry in self.entries.values_mut() {
             entry.waits_for = match entry.waits_for {
@@ -260,8 +263,9 @@ impl Queue {
         }
     }
 
-    /// Removes an entry that no longer needs the queue: a resize that an operation has taken, a
-    /// release whose snapshot is finished, or a change that has already had the lock.
+    /// Removes an entry that no longer needs the queue: a resize that an operation has taken over,
+    /// a release whose snapshot is finished, or a change whose operation has moved to the
+    /// background.
     pub fn take(&mut self, lane: Lane) -> Option<WaitingChange> {
         self.entries.remove(&lane).map(|entry| entry.change)
     }
@@ -319,13 +323,15 @@ impl Queue {
         None
     }
 
-    /// Cancels the entry of a lane, unless that is a change whose own operation is running.
+    /// Cancels the entry of a lane. Does nothing if the entry is a change other than a resize, and
+    /// its own operation is already running.
     pub fn cancel(&mut self, lane: Lane, why: Cancellation) -> Option<Action> {
         self.get(lane)?;
         Some(Action::Cancel(self.take(lane)?, why))
     }
 
-    /// Cancels whatever does not survive an exit, a crash or a new configuration.
+    /// Cancels the entries that do not survive an exit, a crash or a new configuration. The table
+    /// at the top of this module lists them.
     pub fn give_up(&mut self, why: Cancellation) -> Vec<Action> {
         let is_lost = |lane: &Lane| match why {
             Cancellation::Reconfigured => *lane == Lane::Snapshot,
@@ -335,13 +341,15 @@ impl Queue {
         };
         let lanes: Vec<Lane> = self.entries.keys().copied().filter(is_lost).collect();
         let actions = lanes.into_iter().filter_map(|lane| self.cancel(lane, why)).collect();
-        // An operation that is still running can no longer report its end to this task.
+        // Forget the started change too. Its operation may still be running, but can no longer
+        // report its end to this task.
         self.entries.remove(&Lane::Started);
         actions
     }
 
-    /// Returns the change that waits in a lane. One whose own operation is running does not wait,
-    /// except for a resize, which can be adjusted until the cluster is locked.
+    /// Returns the change that waits in a lane. A change whose own operation is running no longer
+    /// counts as waiting. A resize is the exception, because it can be adjusted until its operation
+    /// has locked the cluster.
     pub fn get(&self, lane: Lane) -> Option<&WaitingChange> {
         let entry = self.entries.get(&lane)?;
         let is_running = lane == Lane::Started && entry.waits_for == Wait::Lock;
@@ -368,7 +376,8 @@ impl Queue {
         self.others().find(|entry| entry.change.taken_out() == Some(id))
     }
 
-    /// Returns the waiting change that starts before this one, which may be waiting itself.
+    /// Returns the waiting change that starts before `change`, if any. `change` may be new, or
+    /// already in the queue.
     pub fn ahead_of(&self, change: &WaitingChange) -> Option<&WaitingChange> {
         if let Some(started) = self.get(Lane::Started)
             && change.taken_out().is_none()
@@ -401,7 +410,8 @@ impl Queue {
         self.get(Lane::Resize).filter(|change| change.resize().is_some_and(Resize::is_addition))
     }
 
-    /// Returns the changes that another one can still overtake.
+    /// Returns the waiting changes that a new change can still overtake, because their operations
+    /// have not started to acquire the lock.
     pub fn in_turn(&self) -> impl Iterator<Item = &WaitingChange> {
         let entries = self.entries.get(&Lane::Started).into_iter().chain(self.others());
         let entries = entries.chain(self.entries.get(&Lane::Resize));

@@ -268,8 +268,8 @@ impl World {
     }
 }
 
-/// Sequences that lead to the same state have the same future, so each state is only continued
-/// once.
+/// Two sequences of events that lead to the same state behave alike from then on, so the test
+/// explores each state only once.
 #[test]
 fn the_laws_of_the_queue_hold_for_every_sequence_of_six_events() {
     let start = World {
