@@ -229,8 +229,8 @@ running=$((undelayed > running ? undelayed : running))
 workers=$(ask "$@" scard _kombu.binding.celery.pidbox)
 most_running=$((workers > 0 && workers * concurrency < held ? workers * concurrency : held))
 
-# A count that is far too low would remove busy droplets. Waiting tasks are reported anyway, because they may need more droplets.
-if [ "$waiting" -eq 0 ] && [ "$most_running" -gt $((running * 2)) ]; then
+# A count that is far too low would remove busy droplets. If enough tasks wait to rule that out, they may need more droplets.
+if [ "$most_running" -gt $((running * 2)) ] && [ $((waiting + running)) -lt "$most_running" ]; then
   fail "The workers hold $((held - undelayed)) delayed tasks that are due, and Redis does not show how many of them run."
 fi
 

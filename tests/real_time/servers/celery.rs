@@ -176,8 +176,11 @@ fn the_recipe_asks_for_no_droplet_for_due_tasks_that_a_worker_keeps_to_itself() 
     add_entry("third");
     assert_eq!(queue.backlog(), None, "three workers may be running twelve tasks");
 
-    queue.send(24, "job.delay()");
+    queue.send(5, "job.delay()");
     queue.wait_for("hlen unacked", "84");
+    assert_eq!(queue.backlog(), None, "one waiting task does not make the twelve known");
+
+    queue.send(19, "job.delay()");
     assert_eq!(queue.backlog(), Some(24.0), "four tasks run, and twenty wait");
 }
 
