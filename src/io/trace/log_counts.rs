@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::access_log::RequestCounts;
 use crate::io::logs::Request;
 use crate::model::log_summary::{
-    CountedLines, Fate, GroupLines, Layer, LineFormat, LineGroup, RequestLine, SiteRoutes,
-    choose_requests, find_copied_formats,
+    CountedLines, Fate, GroupLines, Layer, LineFormat, LineGroup, RequestFacts, RequestLine,
+    SiteRoutes, choose_requests, find_copied_formats, find_starts,
 };
 
 /// How many lines of a group are kept, to find its copies and the paths of the site.
@@ -20,6 +20,7 @@ const MAX_FAILURES: usize = 200_000;
 struct SimilarLines {
     group: LineGroup,
     format: LineFormat,
+    may_be_starts: bool,
     names_zone: bool,
     lines: GroupLines,
     minutes: RequestCounts,
@@ -49,10 +50,12 @@ impl LogCounts {
         let mut facts = request.facts();
         let group = LineGroup::of(facts);
         let format = LineFormat::of(0, facts);
-        let known = self.0.iter().position(|it| it.format == format && it.group == group);
+        let known = self.0.iter().position(|it| {
+            it.format == format && it.group == group && it.may_be_starts == facts.may_be_start
+        });
         let index = known.unwrap_or(self.0.len());
         if known.is_none() {
-            self.0.push(SimilarLines::new(group, format, names_zone()));
+            self.0.push(SimilarLines::new(facts, names_zone()));
         }
 
         let similar = &mut self.0[index];
@@ -88,7 +91,7 @@ impl LogCounts {
             return None;
         }
 
-        let mut minutes = count_without_copies(&counted);
+        let mut minutes = count_each_once(&counted);
         for line in find_further_requests(&counted, &left_out) {
             minutes.add(minute_of(line.second));
         }
@@ -97,10 +100,11 @@ impl LogCounts {
 }
 
 impl SimilarLines {
-    fn new(group: LineGroup, format: LineFormat, names_zone: bool) -> Self {
+    fn new(facts: RequestFacts, names_zone: bool) -> Self {
         Self {
-            group,
-            format,
+            group: LineGroup::of(facts),
+            format: LineFormat::of(0, facts),
+            may_be_starts: facts.may_be_start,
             names_zone,
             lines: GroupLines::default(),
             minutes: RequestCounts::default(),
@@ -124,7 +128,19 @@ fn minute_of(second: i64) -> i64 {
     second.div_euclid(60)
 }
 
-fn count_without_copies(counted: &[SimilarLines]) -> RequestCounts {
+fn count_each_once(counted: &[SimilarLines]) -> RequestCounts {
+    let all: Vec<_> = counted.iter().collect();
+    let (starts, ends): (Vec<_>, Vec<_>) = counted.iter().partition(|it| it.may_be_starts);
+    if starts.is_empty() || find_starts(&common_sample(&all)).is_none() {
+        return count_without_copies(&all);
+    }
+    // A request that hangs only has a start.
+    let mut requests = count_without_copies(&ends);
+    requests.raise_to(&count_without_copies(&starts));
+    requests
+}
+
+fn count_without_copies(counted: &[&SimilarLines]) -> RequestCounts {
     let mut by_format = BTreeMap::<LineFormat, RequestCounts>::new();
     for similar in counted {
         by_format.entry(similar.format).or_default().include(&similar.minutes);
@@ -143,13 +159,18 @@ fn count_without_copies(counted: &[SimilarLines]) -> RequestCounts {
     requests
 }
 
-fn are_copies(counted: &[SimilarLines], first: LineFormat, second: LineFormat) -> bool {
-    let both = || counted.iter().filter(|it| it.format == first || it.format == second);
-    let mut lines: Vec<_> = both().flat_map(|it| it.sample.iter().copied()).collect();
-    for minutes in both().filter_map(SimilarLines::sampled_minutes) {
+fn are_copies(counted: &[&SimilarLines], first: LineFormat, second: LineFormat) -> bool {
+    let both = counted.iter().copied().filter(|it| it.format == first || it.format == second);
+    !find_copied_formats(&common_sample(&both.collect::<Vec<_>>())).is_empty()
+}
+
+/// Returns the lines of the minutes that all samples cover.
+fn common_sample(all: &[&SimilarLines]) -> Vec<RequestLine> {
+    let mut lines: Vec<_> = all.iter().flat_map(|it| it.sample.iter().copied()).collect();
+    for minutes in all.iter().filter_map(|it| it.sampled_minutes()) {
         lines.retain(|line| minutes.contains(&minute_of(line.second)));
     }
-    !find_copied_formats(&lines).is_empty()
+    lines
 }
 
 /// Returns the failures among the lines that were left out which are the only line of their request.

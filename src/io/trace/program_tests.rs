@@ -13,7 +13,8 @@ use crate::model::cluster::LogSource;
 use crate::model::log_summary::Summary;
 use crate::util::text::group_digits;
 
-// In these formats, `%t` is the time, `%r` the time as Rails writes it, `%p` the path, and `%s` the status.
+// In these formats, `%t` is the time, `%r` and `%a` are the time as Rails and Apache write it, `%p` is the path,
+// and `%s` the status.
 const RAILS: &str = "%t [7f3a] Completed %s OK in 12ms (Views: 3.1ms)";
 const RAILS_WITHOUT_TIME: &str = "[7f3a] Started GET \"%p\" for 192.0.2.1 at %r\n\
                                   [7f3a] Processing by CartsController#show as HTML\n\
@@ -64,6 +65,7 @@ fn log_of(programs: &[(&str, &[Visit])]) -> String {
             let line = format
                 .replace("%t", &at.to_string())
                 .replace("%r", &at.strftime("%F %T +0000").to_string())
+                .replace("%a", &at.strftime("%d/%b/%Y:%T +0000").to_string())
                 .replace("%p", visit.path)
                 .replace("%s", &visit.status.to_string());
             lines.push((at, line));
@@ -190,6 +192,100 @@ fn a_whole_url_with_a_path_of_the_site_is_no_call() {
 }
 
 #[test]
+fn a_call_to_a_front_page_or_to_an_inner_host_is_no_request() {
+    let (successes, failures) = split_failures(&shop(1, 100));
+    for handler in HANDLERS {
+        for url in ["geo.example/?ip=1", "hooks.example", "inventory:8080%p"] {
+            let call = handler.replace("shop.example%p", url);
+            let log = log_of(&[(THRUSTER, &successes), (&call, &failures)]);
+            let Summary { total, calls, .. } = summary_of(&log);
+            assert_eq!((total.requests, calls.failures_left_out), (90, 10), "{call}");
+            assert!(replay(&log).starts_with("Counted 90 of"), "{call}");
+
+            let all = [(THRUSTER, &successes[..]), (handler, &failures), (&call, &failures)];
+            let Summary { total, calls, .. } = summary_of(&log_of(&all));
+            assert_eq!((total.failed, calls.failures_left_out), (10, 10), "{call}");
+        }
+
+        let own = handler.replace("shop.example", "localhost:3000");
+        expect(&[(THRUSTER, &successes), (&own, &failures)], "100 requests, 10 failed");
+    }
+}
+
+/// Returns 60 requests a second for one path.
+fn busy_endpoint(seed: u64) -> Vec<Visit> {
+    let visits = visits(&mut Rng::with_seed(seed), 600, &["/graphql"]);
+    visits.iter().map(|it| Visit { at_ms: it.at_ms / 10, status: 200, ..*it }).collect()
+}
+
+fn delayed(visits: &[Visit], max_ms: i64) -> Vec<Visit> {
+    let mut rng = Rng::with_seed(1);
+    visits.iter().map(|it| Visit { at_ms: it.at_ms + rng.i64(0..max_ms), ..*it }).collect()
+}
+
+#[test]
+fn the_formats_of_a_busy_endpoint_are_no_copies_by_chance() {
+    let [first, second] = [1, 2].map(busy_endpoint);
+    expect(&[(PINO, &first), (THRUSTER, &second)], "1,200 requests, 0 failed");
+    expect(&[(PINO, &first), (THRUSTER, &first)], "600 requests, 0 failed");
+}
+
+#[test]
+fn an_application_repeats_its_access_log_with_routes_or_later() {
+    let access = NGINX.replace("192.0.2.1", "127.0.0.1");
+    let pages = shop(1, 100);
+    let renamed = |path| -> Vec<_> {
+        let rename = |it: &Visit| if it.path == "/items/7" { Visit { path, ..*it } } else { *it };
+        pages.iter().map(rename).collect()
+    };
+    for route in ["/items/:id", "/items/{id}", "/items/<int:id>", "/items/[id]", "/:id"] {
+        expect(&[(&access, &pages), (PINO, &renamed(route))], "100 requests, 10 failed");
+    }
+    expect(&[(&access, &pages), (PINO, &delayed(&pages, 900))], "100 requests, 10 failed");
+
+    let of_api: Vec<_> = pages.iter().map(|it| Visit { path: "/api/:id", ..*it }).collect();
+    let total = summary_of(&log_of(&[(&access, &pages), (PINO, &of_api)])).total;
+    assert_eq!((total.requests, total.failed), (200, 20));
+}
+
+#[test]
+fn a_health_check_that_only_the_proxy_logs_does_not_hide_a_copy() {
+    let pages = shop(1, 100);
+    let checks = (0..70).map(|second| Visit { at_ms: second * 1000, path: "/up", status: 200 });
+    let all: Vec<_> = pages.iter().copied().chain(checks).collect();
+    for of_rails in [&pages, &all] {
+        expect(&[(RAILS, of_rails), (THRUSTER, &all)], "170 requests, 10 failed");
+    }
+}
+
+#[test]
+fn a_line_with_dashes_before_each_answer_is_the_start_of_its_request() {
+    let answer = NGINX.replace("%t", "%a");
+    let dashes = answer.replace("%s 512", "- -");
+    let visits = shop(1, 100);
+    let (answered, _) = split_failures(&visits);
+    for (start, end) in [("%t GET %p - - ms - -", MORGAN), (&dashes, &answer)] {
+        expect(&[(start, &visits), (end, &visits)], "100 requests, 10 failed");
+        expect(&[(start, &visits), (end, &answered)], "100 requests, 0 failed, 10 unanswered");
+        let total = summary_of(&log_of(&[(start, &visits), (end, &delayed(&visits, 900))])).total;
+        assert_eq!((total.requests, total.unanswered), (100, 0));
+
+        // If half of a busy endpoint's requests hang, nearly all have a partner by chance.
+        let [hung, others] = [1, 2].map(busy_endpoint);
+        expect(&[(start, &hung), (end, &others)], "1,200 requests, 0 failed, 600 unanswered");
+    }
+}
+
+#[test]
+fn a_slow_site_has_a_percentile_unless_its_numbers_can_be_microseconds() {
+    let [slow, slower] = ["2400", "48000"].map(|duration| KAMAL.replace("12345000", duration));
+    let visits = shop(1, 40);
+    assert_eq!(summary_of(&log_of(&[(&slow, &visits)])).droplets[0].p95_ms, Some(2400.0));
+    let log = log_of(&[(&slow, &visits), (&slower, &visits)]);
+    assert_eq!(summary_of(&log).droplets[0].p95_ms, None);
+}
+
+#[test]
 fn a_duration_in_an_unknown_unit_gives_no_percentile() {
     for (duration, p95_ms) in
         [("12345000", None), ("12345", None), ("0.012", None), ("12", Some(12.0))]
@@ -203,6 +299,7 @@ fn a_duration_in_an_unknown_unit_gives_no_percentile() {
 fn a_request_without_a_response_is_unanswered() {
     let visits = shop(1, 60);
     let (answered, _) = split_failures(&visits);
+    let hung: Vec<_> = answered.iter().map(|it| Visit { path: "/checkout", ..*it }).collect();
     for (usual, unanswered) in [
         (MORGAN, "%t GET %p - - ms - -"),
         (MORGAN, "%t GET %p - - - - ms"),
@@ -214,10 +311,7 @@ fn a_request_without_a_response_is_unanswered() {
         (PINO, &PINO.replace("%s", "null")),
     ] {
         // Even in the same seconds, these are other requests than those that were answered.
-        expect(
-            &[(usual, &answered), (unanswered, &answered)],
-            "108 requests, 0 failed, 54 unanswered",
-        );
+        expect(&[(usual, &answered), (unanswered, &hung)], "108 requests, 0 failed, 54 unanswered");
     }
 }
 

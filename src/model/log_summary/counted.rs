@@ -10,6 +10,7 @@ use super::left_out::{CountedLines, Fate, SiteRoutes};
 use super::names::{NameId, Names};
 use super::paths::{Detail, PathRows};
 use super::silence::find_silences;
+use super::starts::find_starts;
 use super::tally::{Field, Record, Tally};
 use super::{Counts, Layer, LineKind, Outcome, Period, RequestFacts, RequestLine, fold};
 use crate::model::cluster::DropletId;
@@ -46,6 +47,17 @@ impl<'a> DropletLog<'a> {
     pub fn leave_out(&mut self, is_copy: impl Fn(&Record, RequestFacts) -> bool) {
         let copies = self.requests.extract_if(.., |(record, request)| is_copy(record, *request));
         self.left_out.extend(copies.filter(|(_, request)| request.reports_failure()));
+    }
+
+    fn remove_starts(&mut self) {
+        if !self.requests.iter().any(|(_, request)| request.may_be_start) {
+            return;
+        }
+        let lines: Vec<_> = self.requests().map(|(record, request)| record.line(request)).collect();
+        if let Some(are_starts) = find_starts(&lines) {
+            let requests = std::mem::take(&mut self.requests).into_iter().zip(are_starts);
+            self.requests = requests.filter(|(_, is_start)| !is_start).map(|(it, _)| it).collect();
+        }
     }
 
     fn left_out_lines(&self) -> Vec<RequestLine> {
@@ -87,6 +99,9 @@ pub(super) struct Counted<'a> {
 impl<'a> Counted<'a> {
     pub fn new(tally: &'a Tally, period: Period) -> Self {
         let (mut droplets, doubtful) = collect_requests(tally);
+        for droplet in &mut droplets {
+            droplet.remove_starts();
+        }
         remove_copies(&mut droplets);
         let fates = account_for_failures(&mut droplets);
         let count = |fate| fates.iter().filter(|it| **it == fate).count();

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use super::counted::DropletLog;
 use super::line::LineFormat;
+use super::pairing::is_most_of;
 use super::tally::Field;
 
 /// The durations that any site has among its requests, if the unit is right.
@@ -14,10 +15,20 @@ const USUAL_MS: Range<f32> = 1.0..1000.0;
 /// The share of a format's durations that must be usual. All droplets count, so one of them can be slow.
 const MIN_USUAL_SHARE: f64 = 0.1;
 
+/// The durations of a site on which everything is slow. Microseconds often start here too, but go far beyond.
+const SLOW_MS: Range<f32> = 1.0..10_000.0;
+
 #[derive(Default)]
 struct Durations {
     all: usize,
     usual: usize,
+    slow: usize,
+}
+
+impl Durations {
+    fn can_be_milliseconds(&self) -> bool {
+        self.usual as f64 >= MIN_USUAL_SHARE * self.all as f64 || is_most_of(self.slow, self.all)
+    }
 }
 
 pub(super) fn forget_doubtful_durations(droplets: &mut [DropletLog]) {
@@ -31,10 +42,11 @@ pub(super) fn forget_doubtful_durations(droplets: &mut [DropletLog]) {
             durations.all += 1;
             // A whole number of milliseconds can be 0.
             durations.usual += usize::from(ms == 0.0 || USUAL_MS.contains(&ms));
+            durations.slow += usize::from(SLOW_MS.contains(&ms));
         }
     }
 
-    formats.retain(|_, it| (it.usual as f64) < MIN_USUAL_SHARE * it.all as f64);
+    formats.retain(|_, it| !it.can_be_milliseconds());
     if formats.is_empty() {
         return;
     }

@@ -4,14 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::line::{LineFormat, PathHash, RequestLine};
+use super::line::{LineFormat, RequestLine};
+use super::partners::Partners;
 use super::{Direction, Layer, LineKind, RequestFacts};
-
-/// How far apart two lines about one request can be, besides the duration of that request.
-const SLACK_S: i64 = 2;
-
-/// The longest duration that widens the search for a request's other line.
-const MAX_DURATION_MS: f32 = 120_000.0;
 
 /// What becomes of a failure in a line that was left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,26 +22,41 @@ pub enum Fate {
 }
 
 /// The routes that the site itself serves, as far as doubtful lines name them.
-pub struct SiteRoutes(BTreeSet<u32>);
+#[derive(Default)]
+pub struct SiteRoutes {
+    routes: BTreeSet<u32>,
+    /// The hosts with which those lines name a route other than the front page, which every site has.
+    hosts: BTreeSet<u16>,
+}
 
 impl SiteRoutes {
     pub fn find<'a>(
         left_out: impl Iterator<Item = &'a RequestLine>,
         counted: impl Iterator<Item = RequestFacts>,
     ) -> Self {
-        let doubtful = left_out.filter(|line| line.request.direction != Direction::Incoming);
-        let named: BTreeSet<_> =
-            doubtful.filter_map(|line| Some(line.request.path?.route)).collect();
-        if named.is_empty() {
-            return Self(named);
+        let doubtful = left_out.filter(|line| {
+            line.request.direction != Direction::Incoming && !line.request.is_surely_call
+        });
+        let doubtful: Vec<_> =
+            doubtful.filter_map(|line| Some((line.request.host, line.request.path?))).collect();
+        if doubtful.is_empty() {
+            return Self::default();
         }
+
+        let named: BTreeSet<_> = doubtful.iter().map(|(_, path)| path.route).collect();
         let served = counted.filter(|it| it.direction == Direction::Incoming && it.has_path);
         let routes = served.filter_map(|request| Some(request.path?.route));
-        Self(routes.filter(|route| named.contains(route)).collect())
+        let routes: BTreeSet<_> = routes.filter(|route| named.contains(route)).collect();
+        let own =
+            doubtful.iter().filter(|(_, it)| routes.contains(&it.route) && !it.is_front_page());
+        Self { hosts: own.map(|(host, _)| *host).collect(), routes }
     }
 
     fn has(&self, request: RequestFacts) -> bool {
-        request.path.is_some_and(|path| self.0.contains(&path.route))
+        let Some(path) = request.path else { return false };
+        let may_be_any_site =
+            request.has_whole_url && !self.hosts.contains(&request.host) && path.is_front_page();
+        self.routes.contains(&path.route) && !may_be_any_site
     }
 }
 
@@ -128,40 +138,5 @@ impl Writer {
             kind: line.request.kind,
             is_incoming: line.request.direction == Direction::Incoming,
         }
-    }
-}
-
-/// How many counted failures still lack a partner, by their second and their path.
-struct Partners(BTreeMap<(i64, Option<PathHash>), usize>);
-
-impl Partners {
-    fn of<'a>(failures: impl Iterator<Item = &'a RequestLine>) -> Self {
-        let mut counts = BTreeMap::new();
-        for line in failures {
-            *counts.entry((line.second, line.request.path)).or_default() += 1;
-        }
-        Self(counts)
-    }
-
-    /// Uses up the earliest failure that this line can repeat. Without a `path`, any path fits.
-    fn take(&mut self, line: RequestLine, path: Option<PathHash>) -> bool {
-        // Some servers log the start of a request, and others its end.
-        let duration_ms = line.request.duration_ms.filter(|ms| *ms <= MAX_DURATION_MS);
-        #[expect(clippy::cast_possible_truncation, reason = "the duration is limited")]
-        let slack_s = SLACK_S + (duration_ms.unwrap_or(0.0) / 1000.0) as i64;
-        let (first, last) = (line.second - slack_s, line.second + slack_s);
-
-        let found = if path.is_some() {
-            let mut keys = (first..=last).flat_map(|second| [(second, path), (second, None)]);
-            keys.find(|key| self.0.contains_key(key))
-        } else {
-            self.0.range((first, None)..(last + 1, None)).next().map(|(key, _)| *key)
-        };
-        let Some(key) = found else { return false };
-        match self.0.get_mut(&key) {
-            Some(count @ 2..) => *count -= 1,
-            _ => _ = self.0.remove(&key),
-        }
-        true
     }
 }

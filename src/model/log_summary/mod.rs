@@ -6,9 +6,9 @@
 //!
 //! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes
 //!    for each line, in which `names` replaces each name with a number.
-//! 2. `counted` collects the requests that `choice` has selected, without the `copies` that
-//!    `pairing` finds. `left_out` accounts for the failures in all other lines, `durations` checks
-//!    their unit, and `paths` groups similar paths into rows.
+//! 2. `counted` collects the requests that `choice` has selected, without their `starts` and the
+//!    `copies` that `pairing` finds. `left_out` accounts for the failures in all other lines, whose
+//!    `partners` it looks for. `durations` checks the unit of time, and `paths` groups similar paths into rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
 //! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date
 //!    them. `sites` tells the busiest site from the others. `traffic` finds a busy client, and
@@ -27,11 +27,13 @@ mod names;
 mod outage;
 mod outliers;
 mod pairing;
+mod partners;
 mod paths;
 mod rows;
 mod silence;
 mod sites;
 mod slowness;
+mod starts;
 mod suspect;
 mod tally;
 #[cfg(test)]
@@ -51,6 +53,7 @@ pub use pairing::find_copied_formats;
 pub use paths::is_in_row;
 pub use rows::{ErrorRow, Row};
 use slowness::SlowDroplets;
+pub use starts::find_starts;
 use suspect::OtherSite;
 pub use suspect::Suspect;
 use tally::Record;
@@ -96,12 +99,16 @@ pub struct RequestFacts {
     /// Whether the line has the path of its request, and not a whole URL.
     pub has_path: bool,
     pub has_whole_url: bool,
+    /// A hash of the host in a whole URL.
+    pub host: u16,
     /// Whether more than a whole URL shows that the line is a call, such as the message "upstream call".
     pub is_surely_call: bool,
     /// Whether the line has the address or the agent of a client.
     pub has_client: bool,
     /// Whether the line has the status 500, with which applications report their own failures.
     pub may_be_own_failure: bool,
+    /// Whether the line says that there is no response, which is also true at the start of a request.
+    pub may_be_start: bool,
     /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
     pub kind: LineKind,

@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::line::{LineFormat, PathHash, RequestLine};
+use super::line::{LineFormat, PathHash, PathKind, RequestLine};
 use super::names::NameId;
-use super::{Outcome, RequestFacts};
+use super::partners::Partners;
+use super::{Layer, LineKind, Outcome, RequestFacts};
 
 /// How many lines a format needs to be taken for a part of another one. Fewer can agree by chance.
 const MIN_LINES: usize = 20;
@@ -22,7 +23,7 @@ const MIN_PAIRED_SHARE: f64 = 0.8;
 const LOST_AT_EDGES: usize = 2;
 
 /// How far one format is moved in time to see how many lines pair by chance.
-const SHIFT_S: i64 = 2;
+pub(super) const SHIFT_S: i64 = 2;
 
 pub type Copies = BTreeSet<(LineFormat, LineFormat)>;
 
@@ -60,17 +61,82 @@ pub fn find_copied_formats(lines: &[RequestLine]) -> Copies {
     let mut copies = Copies::new();
     for (first, first_lines) in &formats {
         for (second, second_lines) in formats.range(first..).skip(1) {
-            if !first.has_target || !second.has_target {
-                if pair_without_paths(first_lines, second_lines) {
-                    copies.insert((*first, *second));
-                }
-            } else if first.log == second.log {
-                let both = [&first_lines[..], second_lines].concat();
-                copies.extend(pair_by_paths(&both, LineFormat::of, Outcome::is_bad));
+            let are_copies = if first.has_target && second.has_target {
+                first.log == second.log && pair_with_paths(first_lines, second_lines)
+            } else {
+                pair_without_paths(first_lines, second_lines)
+            };
+            if are_copies {
+                copies.insert((*first, *second));
             }
         }
     }
     copies
+}
+
+/// Returns true if one of two formats in the same log repeats the other.
+fn pair_with_paths(first: &[RequestLine], second: &[RequestLine]) -> bool {
+    if repeats_access_log(first, second) || repeats_access_log(second, first) {
+        return true;
+    }
+    if pair_by_paths(&[first, second].concat(), LineFormat::of, Outcome::is_bad).is_empty() {
+        return false;
+    }
+
+    // Any two formats have similar counts for a busy path.
+    let (fewer, more) = if first.len() <= second.len() { (first, second) } else { (second, first) };
+    let [own, others] = [fewer, more].map(count_sightings);
+    let differing = count_differing(&own, &others, 0);
+    differing <= LOST_AT_EDGES
+        || is_beyond_chance(differing, count_differing(&own, &others, SHIFT_S), fewer.len())
+}
+
+/// Returns true if an application's access log has nearly all requests of these lines. It lacks none of that
+/// application's requests, so it is enough that each line finds a partner at about its time.
+fn repeats_access_log(lines: &[RequestLine], access: &[RequestLine]) -> bool {
+    let is_access = |line: &RequestLine| {
+        line.request.layer == Layer::Application && line.request.kind == LineKind::Access
+    };
+    if lines.iter().any(is_access) || !access.iter().all(is_access) {
+        return false;
+    }
+
+    let mut partners = [false, true].map(|is_bad| {
+        Partners::of(access.iter().filter(|it| it.request.outcome.is_bad() == is_bad))
+    });
+    let mut paired = 0;
+    for line in lines {
+        let partners = &mut partners[usize::from(line.request.outcome.is_bad())];
+        paired += usize::from(partners.take(*line, line.request.path));
+    }
+    lines.len() >= MIN_LINES && is_most_of(paired, lines.len())
+}
+
+fn count_sightings(lines: &[RequestLine]) -> BTreeMap<Sighting, usize> {
+    let mut counts = BTreeMap::new();
+    for &RequestLine { second, request, .. } in lines {
+        let sighting =
+            Sighting { second, path: request.path, has_failed: request.outcome.is_bad() };
+        *counts.entry(sighting).or_default() += 1;
+    }
+    counts
+}
+
+/// Returns by how many lines the counts differ if `own` is moved in time. Those that move past the end don't count.
+fn count_differing(
+    own: &BTreeMap<Sighting, usize>,
+    others: &BTreeMap<Sighting, usize>,
+    shift_s: i64,
+) -> usize {
+    let end_s = own.keys().next_back().map_or(0, |sighting| sighting.second);
+    let mut differing = 0;
+    for (sighting, &count) in own {
+        let moved = Sighting { second: sighting.second + shift_s, ..*sighting };
+        if moved.second <= end_s {
+            differing += count.abs_diff(others.get(&moved).copied().unwrap_or(0)).min(count);
+        }
+    }
+    differing
 }
 
 /// Returns the pairs in which one format has nearly all requests of the other, and no further ones for the
@@ -116,7 +182,13 @@ fn pair_by_paths(
 /// Returns true if two formats pair one to one in time and outcome. Any line finds a partner in a busy log,
 /// so the formats must either agree second by second, or pair far better than by chance.
 fn pair_without_paths(first: &[RequestLine], second: &[RequestLine]) -> bool {
-    let mut pages = [first, second].map(Pages::of);
+    // A proxy serves static files on its own, and an application may keep silent about health checks.
+    let skipped: [&[PathKind]; 2] =
+        [&[PathKind::StaticFile], &[PathKind::StaticFile, PathKind::Health]];
+    skipped.into_iter().any(|kinds| pair_pages([first, second].map(|it| Pages::of(it, kinds))))
+}
+
+fn pair_pages(mut pages: [Pages; 2]) -> bool {
     pages.sort_by_key(|pages| pages.all);
     let [fewer, more] = pages;
 
@@ -132,12 +204,16 @@ fn pair_without_paths(first: &[RequestLine], second: &[RequestLine]) -> bool {
     if unpaired <= LOST_AT_EDGES && is_most_of(equal.count(), fewer.counts.len()) {
         return true;
     }
-    let unpaired_by_chance = fewer.unpaired_beside(&more, SHIFT_S);
-    // Chance itself varies by about the root of the number of lines.
-    unpaired_by_chance >= 2 * (unpaired + fewer.all.isqrt())
+    is_beyond_chance(unpaired, fewer.unpaired_beside(&more, SHIFT_S), fewer.all)
 }
 
-/// The lines of a format without those for static files, which a proxy serves on its own.
+/// Returns true if far fewer of the lines lack a partner than after they are moved by [`SHIFT_S`].
+pub(super) fn is_beyond_chance(unpaired: usize, unpaired_by_chance: usize, lines: usize) -> bool {
+    // Chance itself varies by about the root of the number of lines.
+    unpaired_by_chance >= 2 * (unpaired + lines.isqrt())
+}
+
+/// The lines of a format without those that only a proxy logs.
 #[derive(Default)]
 struct Pages {
     /// The number of lines, by their second and by whether they report a failure.
@@ -147,10 +223,10 @@ struct Pages {
 }
 
 impl Pages {
-    fn of(lines: &[RequestLine]) -> Self {
+    fn of(lines: &[RequestLine], skipped: &[PathKind]) -> Self {
         let mut pages = Self::default();
         for RequestLine { second, request, .. } in lines {
-            if request.path.is_some_and(|path| path.is_static_file) {
+            if request.path.is_some_and(|path| skipped.contains(&path.kind)) {
                 continue;
             }
             let has_failed = request.outcome.is_bad();

@@ -28,6 +28,8 @@ fn request(target: &str, status: u16) -> LineFacts {
             has_path: true,
             has_client: false,
             may_be_own_failure: false,
+            may_be_start: false,
+            host: 0,
             may_be_check: false,
             kind: LineKind::Named,
             direction: Direction::Incoming,

@@ -386,6 +386,7 @@ impl<'a> Request<'a> {
         #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
         let duration_ms = self.duration_ms.map(|ms| ms as f32);
         let has_whole_url = self.has_whole_url();
+        let host = self.target.as_deref().filter(|_| has_whole_url).map(target::host_of);
         RequestFacts {
             layer: self.layer,
             outcome: self.outcome(),
@@ -395,9 +396,11 @@ impl<'a> Request<'a> {
             is_in_warning: !self.has_server_format && self.level >= Some(Severity::Warning),
             has_path: self.target.is_some() && !has_whole_url,
             has_whole_url,
-            is_surely_call: self.is_surely_call,
+            host: host.map_or(0, target::hash_host),
+            is_surely_call: self.is_surely_call || host.is_some_and(target::is_inner_host),
             has_client: self.has_client(),
             may_be_own_failure: self.status == Some(500),
+            may_be_start: self.status == Some(0),
             may_be_check: false,
             kind: self.kind,
             direction: self.direction,

@@ -165,6 +165,22 @@ pub(super) fn is_whole_url(target: &str) -> bool {
     target.starts_with("http://") || target.starts_with("https://")
 }
 
+/// Returns the host of a whole URL, without its port.
+pub(super) fn host_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.split(['/', ':', '?', '#']).next().unwrap_or(rest)
+}
+
+/// Recognises the name of another service in a private network, such as `inventory`. Behind a proxy, an
+/// application can take `localhost` or `[::1]` for its own name.
+pub(super) fn is_inner_host(host: &str) -> bool {
+    !host.contains(['.', '[']) && host != "localhost"
+}
+
+pub(super) fn hash_host(host: &str) -> u16 {
+    host.bytes().fold(0, |hash, byte| hash.wrapping_mul(31).wrapping_add(u16::from(byte)))
+}
+
 /// Recognises a place in the code, such as `/app/mail.go:12`.
 fn is_source_file(path: &str) -> bool {
     let file = path.trim_end_matches(|c: char| c.is_ascii_digit() || c == ':');
