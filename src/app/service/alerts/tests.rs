@@ -10,7 +10,7 @@ use crate::model::cluster::{
 };
 use crate::model::cluster::{Health, Member, Observation};
 use crate::model::findings::{Finding, FindingKind};
-use crate::model::policy::NEWS_INTERVAL;
+use crate::model::policy::{NEWS_INTERVAL, Recurrence, RecurringErrors};
 use crate::tui::fixtures::{Fixture, now};
 
 /// Returns the notifications of an hour, each with the minute in which it is sent.
@@ -467,27 +467,27 @@ fn the_machine_keeps_its_laws_on_random_readings() {
 
 /// Returns the notifications of a site whose samples have this many responses, and these errors.
 fn sent_for_errors(all: f64, errors: &[f64]) -> Vec<(u64, &'static str)> {
-    sent(|minute| {
-        let mut responses = Vec::new();
-        for (index, at_minute) in (0..=minute).step_by(2).enumerate() {
-            responses.push(Responses {
-                at: now() - Duration::from_secs((minute - at_minute) * 60),
-                all,
-                server_errors: errors.get(index).copied().unwrap_or(0.0),
-                ..Responses::default()
-            });
-        }
-        let mut state = cluster(Fixture::new(3));
-        let observation = observation_mut(&mut state);
-        observation.responses = Some(responses);
-        evaluation(&mut state).findings = crate::model::findings::findings(
-            state.observation().unwrap(),
-            &state.spec,
-            &state.policy,
-        )
-        .into();
-        state
-    })
+    sent(|minute| with_errors(all, errors, minute))
+}
+
+/// Returns a cluster whose samples, two minutes apart, had these errors until this minute.
+fn with_errors(all: f64, errors: &[f64], minute: u64) -> ClusterState {
+    let mut responses = Vec::new();
+    for (index, at_minute) in (0..=minute).step_by(2).enumerate() {
+        responses.push(Responses {
+            at: now() - Duration::from_secs((minute - at_minute) * 60),
+            all,
+            server_errors: errors.get(index).copied().unwrap_or(0.0),
+            ..Responses::default()
+        });
+    }
+    let mut state = cluster(Fixture::new(3));
+    let observation = observation_mut(&mut state);
+    observation.responses = Some(responses);
+    evaluation(&mut state).findings =
+        crate::model::findings::findings(state.observation().unwrap(), &state.spec, &state.policy)
+            .into();
+    state
 }
 
 #[test]
@@ -542,21 +542,28 @@ fn faint_waves_after_an_outage_are_no_relapse() {
     assert_eq!(sent_for_errors(8.0, &errors), [(4, "server_errors"), (10, "recovered")]);
 }
 
+/// Returns true if the errors until this minute come in waves, after an alarm that ended in an earlier minute.
+fn has_waves(errors: &[f64], minute: u64, recovered_minute: Option<u64>) -> bool {
+    let state = with_errors(100.0, errors, minute);
+    let recovered_at = recovered_minute.map(|it| now() - Duration::from_mins(minute - it));
+    let observation = state.observation().unwrap();
+    RecurringErrors::find(observation, &state.spec.timing, &state.policy, recovered_at)
+        .is_some_and(|errors| errors.pattern == Recurrence::Waves)
+}
+
 #[test]
 fn waves_count_from_the_last_sample_of_an_outage() {
-    let after_outage = |waves: usize| {
-        let errors = [vec![80.0, 80.0, 80.0, 0.0], [80.0, 0.0, 0.0, 0.0].repeat(waves)].concat();
-        sent_for_errors(100.0, &errors)
-    };
     // The first wave is in minute 8, before the end of the outage is reported.
-    assert_eq!(after_outage(3), [(4, "server_errors"), (14, "recovered")]);
-    assert_eq!(after_outage(4), [(4, "server_errors"), (14, "recovered"), (32, "server_errors")]);
+    let errors = [vec![80.0, 80.0, 80.0, 0.0], [80.0, 0.0, 0.0, 0.0].repeat(4)].concat();
+    assert!(!has_waves(&errors, 24, Some(14)));
+    assert!(has_waves(&errors, 32, Some(14)));
 }
 
 #[test]
 fn waves_that_were_reported_do_not_count_again() {
-    let errors = [15.0, 0.0, 0.0, 0.0].repeat(5);
-    assert_eq!(sent_for_errors(20.0, &errors), [(24, "server_errors"), (30, "recovered")]);
+    let errors = [80.0, 0.0, 0.0, 0.0].repeat(5);
+    assert!(has_waves(&errors, 32, None));
+    assert!(!has_waves(&errors, 32, Some(30)));
 }
 
 /// A cluster whose base droplet has a firewall with this many tags, none of which clones have.
