@@ -138,6 +138,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow: .ci/run runs it"]
         fn running_work_never_returns_to_an_earlier_hook(
             reloads in prop::collection::vec(prop::option::of(1..4_u8), 1..5),
         ) {

@@ -76,6 +76,7 @@ async fn a_site_that_loses_its_only_droplet_is_reported_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_lost_base_droplet_is_reported_after_five_minutes_and_until_it_returns() {
     for (minutes, expected) in [(3, &[][..]), (9, &["droplet_failing", "recovered"])] {
         let site = site_with_serving_tag(2);
@@ -143,6 +144,7 @@ async fn repeated_reboots_only_send_an_alert_if_the_droplet_stays_dead() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn detach_ends_the_alert_about_a_lost_base_droplet() {
     let site = site_with_serving_tag(2);
     let story = async {
@@ -165,6 +167,7 @@ async fn detach_ends_the_alert_about_a_lost_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_base_droplet_that_is_out_on_purpose_sends_nothing() {
     let site = site_with_serving_tag(2);
     let story = async {
@@ -187,6 +190,7 @@ async fn a_base_droplet_that_is_out_on_purpose_sends_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_end_of_errors_says_what_is_true_and_names_a_clone_that_is_still_out() {
     let errors =
         "{ kind = 'database', failing = 0.9, work = 1.0, droplet = 'web001', from = '4m' }";

@@ -66,6 +66,7 @@ fn a_lower_target_costs_more_and_overloads_less() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn constant_traffic_changes_nothing_and_costs_the_monthly_price() {
     let outcome = run(&traffic(48, |_| Some(170.0)), &policy(60.0));
     assert_eq!((outcome.changes, outcome.overloaded), (Some(0), Duration::ZERO));
@@ -88,6 +89,7 @@ fn thresholds_are_replayed_too() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_gap_changes_nothing_and_does_not_count() {
     let is_gap = |hour: f64| (10.0..20.0).contains(&hour);
     let gap = traffic(30, |hour| (!is_gap(hour)).then_some(170.0));

@@ -80,6 +80,7 @@ async fn lines_wait_one_second_for_slow_droplets_and_later_ones_are_not_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_the_first_fifty_droplets_are_read_and_one_that_returns_repeats_nothing() {
     let (world, droplets, query) = cluster(59).await;
     let (mut collector, mut droplets) =

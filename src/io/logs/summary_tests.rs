@@ -156,6 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn the_setup_of_a_site_does_not_change_the_sentence(setup in any_setup(), seed: u64, hangs: bool) {
         let fault = if hangs {
             (499, "web2 leaves of its requests unanswered, the others")
@@ -365,6 +366,7 @@ fn a_log_in_json_has_its_failures_or_says_that_they_are_unknown() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn further_records_about_a_request_hide_no_failure() {
     let step = r#"{"time":"@","method":"GET","path":"/cart","action":"start"}"#;
     let end = r#"{"time":"@","method":"GET","path":"/cart","status":%s}"#;
@@ -395,6 +397,7 @@ fn a_few_records_with_a_known_name_for_the_status_do_not_stand_for_their_log() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn messages_about_calls_to_a_backend_hide_no_failure() {
     let call = r#"{"time":"@","msg":"called","method":"GET","url":"/stock","response_code":200}"#;
     let end = r#"{"time":"@","msg":"done","method":"GET","path":"/cart","status":%s}"#;
@@ -436,6 +439,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn calls_to_other_services_change_no_count(
         name in prop::sample::select(&["status", "response_code"][..]),
         nth in prop::sample::select(&[1_u32, 5, 1000][..]),

@@ -221,6 +221,7 @@ fn a_log_can_change_its_format() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn no_droplet_loses_its_requests_to_the_format_of_another() {
     let source = LogSource::Command(String::new());
     for (first, second) in ENDS.iter().flat_map(|first| ENDS.iter().map(move |it| (first, it))) {
@@ -489,6 +490,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn all_three_agree_on_any_mixture(
         start in prop::option::of(select(STARTS)),
         others in prop::collection::vec(select(OTHERS), 0..4),

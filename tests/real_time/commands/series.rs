@@ -194,6 +194,7 @@ fn on_a_terminal_a_series_offers_the_clone_that_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn only_a_person_can_replace_a_clone_that_was_taken_out() {
     let site = Site::new(2, "");
     site.run("detach web001 --yes", 0);

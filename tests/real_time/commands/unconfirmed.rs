@@ -150,6 +150,7 @@ fn replacing_the_failing_clone_ends_with_one_that_serves() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_addition_of_autoscaling_steps_aside_for_attach_but_not_for_up() {
     let (api, clock) = Api::with_slow_creation(2, 0.3);
     let site = Site { api, home: tempfile::tempdir().unwrap() }.with_cluster("max = 6");

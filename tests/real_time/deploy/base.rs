@@ -22,6 +22,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_retires_the_base_droplet_and_its_rollback_names_it() {
     let site = Site::with_built_image(0, "");
     let released = site.run("deploy built --yes", 0);
@@ -86,6 +87,7 @@ fn a_rollback_retires_a_base_droplet_with_the_bad_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rollback_fails_while_the_base_droplet_has_to_serve_the_bad_version() {
     let site = Site::new(1, "");
     site.run("deploy a --yes", 0);
@@ -141,6 +143,7 @@ fn the_plan_says_that_a_retired_base_droplet_is_billed_beyond_the_maximum() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_terminal_offers_a_rollback_one_more_droplet_if_that_saves_a_round() {
     const OFFER: &str = "With one droplet more than the maximum";
 

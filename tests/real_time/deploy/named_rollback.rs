@@ -6,6 +6,7 @@ use super::site::Site;
 use crate::simulated_api::changes;
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_job_may_roll_back_its_version_whatever_has_become_of_it() {
     let site = Site::new(1, "");
     site.api.world.with(|world| world.add_built_image("built", Flaw::None));
@@ -35,6 +36,7 @@ fn a_job_may_roll_back_its_version_whatever_has_become_of_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn yes_does_not_roll_back_the_good_version_after_a_rejection() {
     let site = Site::with_built_image(0, "");
     site.api.world.with(|world| world.add_built_image("bad", Flaw::Errors));

@@ -9,6 +9,7 @@ const IN_PLAN: &str = "only new visitors reach the canary";
 const IN_RESULT: &str = "only new visitors reached the canary";
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_plan_and_the_result_say_that_only_new_visitors_reach_the_canary() {
     let mut site = Site::new(1, "");
     assert!(!site.run("deploy a --dry-run", 0).text.contains(IN_PLAN));

@@ -9,6 +9,7 @@ use super::site::{NAMES, Site, TIMING};
 use crate::simulated_api::scenario;
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_commands_say_why_a_release_is_blocked() {
     let site = Site::new(1, "");
     site.api.world.with(|world| {

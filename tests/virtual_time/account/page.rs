@@ -159,6 +159,7 @@ fn most_within(calls: &[Call], time: Duration) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn names_take_two_round_trips_and_visible_metrics_four() {
     for (scenario, summary) in [
         (cluster_of(1), "1 droplet in"),
@@ -460,6 +461,7 @@ async fn failures_are_named_and_end_by_themselves() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn with_a_configuration_the_account_is_one_key_away_and_costs_nothing_until_then() {
     let mut visit =
         Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| vec![autoscaler(world)]);

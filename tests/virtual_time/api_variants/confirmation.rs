@@ -40,6 +40,7 @@ async fn a_broken_snapshot_causes_no_pile() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
     let cases = [("", 15..19), ("timing.health = '2m'", 6..9), ("timing.health = '5m'", 17..21)];
     for (settings, minutes) in cases {
@@ -75,6 +76,7 @@ async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_timer_finishes_the_clone_of_an_earlier_run_and_leaves_no_tag() {
     for settings in [TARGET, THRESHOLDS] {
         let site =
@@ -164,6 +166,7 @@ async fn failures_after_slow_creations_add_up_and_are_reported_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_frees_the_lock_and_still_reports_the_outcome() {
     for (ready_after, count) in [("24h", 3), ("11m", 5)] {
         let site = Site::new(&format!("boot.ready_after = '{ready_after}'"), TARGET);
@@ -201,6 +204,7 @@ async fn a_scale_up_counts_as_what_becomes_of_its_clone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_interface_adds_beside_a_failing_clone_and_still_removes_that() {
     let site = Site::new("", TARGET);
     let handle = site.start(false);

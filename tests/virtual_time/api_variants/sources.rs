@@ -23,6 +23,7 @@ const NO_ZEROS: &str = "reports.responses = 'without_zeros'";
 const HANGS: &str = "kind = 'database', work = 0.2, delay = '30s'";
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_series_stops_at_the_first_droplet_that_it_breaks() {
     for breaks in [true, false] {
         let site =
@@ -232,6 +233,7 @@ async fn the_ways_out_of_a_blocked_release_work() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn requests_that_cannot_be_read_block_no_release() {
     let fault =
         "faults = [{ kind = 'error', path = '/v2/monitoring/metrics/load_balancer/Requests' }]";

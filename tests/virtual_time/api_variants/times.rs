@@ -21,6 +21,7 @@ async fn a_clone_is_not_judged_by_a_sample_from_its_allowance() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn lingering_health_buys_no_clone_back() {
     let site = Site::new(
         "cluster.clones = 5\nworkload.base = 150.0\nreports.health_lingers = '5m'",
@@ -60,6 +61,7 @@ async fn late_requests_change_nothing_about_a_steady_load() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn thresholds_wait_for_late_samples_of_their_last_change() {
     let site = Site::new("metrics.lag = '7m'", "scale_up.cpu = 50\nscale_down.cpu = 20");
     let notifications = site.serve(sleep(MINUTE * 30)).await;

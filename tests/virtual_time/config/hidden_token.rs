@@ -131,6 +131,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(64, 2000)))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn no_typo_shows_a_token(
         config in with_typos(CONFIG),
         env_file in with_typos(ENV_FILE),

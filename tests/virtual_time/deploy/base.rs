@@ -61,6 +61,7 @@ async fn a_version_that_nothing_serves_is_reported_and_repaired() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_retired_base_droplet_returns_only_with_a_fresh_snapshot_or_by_hand() {
     let mut bench = cluster(1, "");
     (bench.configure().max, bench.configure().release.retires_base) = (6, Some(true));
@@ -163,6 +164,7 @@ async fn cluster_with_retired_base() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_never_returns_a_retired_base_droplet() {
     let mut bench = cluster_with_retired_base().await;
     (bench.configure().min, bench.configure().max) = (3, 4);
@@ -227,6 +229,7 @@ async fn a_base_droplet_that_was_out_before_the_release_is_not_retired_and_keeps
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_removes_the_successor_of_a_base_droplet_that_was_taken_out() {
     let bench = start_retirement("built --extra --yes").await;
     bench.run(Change::Detach(bench.look().await.base.unwrap())).await;
@@ -245,6 +248,7 @@ async fn scaling_does_not_fill_the_place_of_the_base_droplet_beside_a_canary() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nothing_advises_attaching_a_base_droplet_with_another_version() {
     let detached = cluster_with_detached_base().await;
     detached.deploy("built").await.succeeds();
@@ -257,6 +261,7 @@ async fn nothing_advises_attaching_a_base_droplet_with_another_version() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_retired_base_droplet_only_counts_for_money_and_the_account() {
     let can_grow = async |bench: &Bench| bench.run(Change::Up(1)).await.outcome.unwrap().is_done();
     let mut bench = cluster_with_retired_base().await;
@@ -277,6 +282,7 @@ async fn a_retired_base_droplet_only_counts_for_money_and_the_account() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn autoscaling_removes_a_clone_once_a_retired_base_droplet_is_attached_at_the_maximum() {
     let mut bench = cluster_with_retired_base().await;
     bench.configure().max = 3;
@@ -289,6 +295,7 @@ async fn autoscaling_removes_a_clone_once_a_retired_base_droplet_is_attached_at_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_base_droplet_is_retired_at_the_maximum() {
     // Only a successor of a clone needs `--extra`.
     for (clones, line) in [(0, "built --yes"), (2, "built --extra --yes")] {
@@ -304,6 +311,7 @@ async fn the_base_droplet_is_retired_at_the_maximum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn detach_keeps_a_release_from_returning_a_retired_base_droplet() {
     let bench = cluster_with_retired_base().await;
     bench.start("a --fresh").await;
@@ -314,6 +322,7 @@ async fn detach_keeps_a_release_from_returning_a_retired_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_base_droplet_leaves_by_default_even_if_its_successor_takes_the_last_place() {
     let mut bench = cluster(2, "");
     bench.configure().max = 4;
@@ -344,6 +353,7 @@ async fn continuing_a_release_keeps_its_decision_about_the_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn by_default_the_base_droplet_stays_if_no_new_version_arrives() {
     let bench = cluster(1, "");
     bench.world.with(|world| world.add_built_image("broken", Flaw::Errors));
@@ -358,6 +368,7 @@ async fn by_default_the_base_droplet_stays_if_no_new_version_arrives() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_retires_a_bad_base_droplet_by_default_at_any_stage_of_its_release() {
     for (version, has_verdict) in [("a", false), ("a", true), ("bad", true)] {
         let bench = cluster(1, "");

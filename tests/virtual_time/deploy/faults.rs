@@ -115,6 +115,7 @@ async fn a_version_that_does_not_work_is_removed_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_can_be_taken_back_long_after_it() {
     let bench = cluster(2, "");
     let (deploy, _) = release(&bench, Flaw::None).await;

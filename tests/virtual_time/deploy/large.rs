@@ -73,6 +73,7 @@ async fn a_machine_that_watches_a_release_has_no_warnings() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
     let mut bench = cluster(3, "latency = { min = '100ms', max = '300ms' }");
     bench.configure().max = 6;

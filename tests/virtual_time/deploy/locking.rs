@@ -60,6 +60,7 @@ fn is_lock_open(world: &World) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_lock_stays_closed_until_a_replaced_clone_is_unpaired() {
     let mut bench = cluster(6, "account.droplet_limit = 20");
     bench.configure().max = 14;

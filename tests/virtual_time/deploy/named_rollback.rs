@@ -40,6 +40,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_on_trial_or_in_use_is_rolled_back_once() {
     let bench = cluster(1, "");
     for version in ["a", "b"] {
@@ -57,6 +58,7 @@ async fn a_version_on_trial_or_in_use_is_rolled_back_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_is_gone_or_never_came_leaves_the_good_one_alone() {
     let bench = cluster(1, "");
     bench.has_nothing_to_roll_back("a", "no release of it is recorded").await;
@@ -75,6 +77,7 @@ async fn a_version_that_is_gone_or_never_came_leaves_the_good_one_alone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_interrupted_rollback_is_continued() {
     let bench = cluster(2, "");
     bench.deploy("a").await.succeeds();
@@ -175,6 +178,7 @@ async fn a_deleted_snapshot_is_known_by_its_id() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_base_droplet_is_only_retired_while_it_serves_that_version() {
     let bench = cluster(1, "");
     bench.deploy("a --fresh").await.succeeds();

@@ -23,6 +23,7 @@ async fn cluster_at_limit(clones: u32) -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_that_has_no_other_way_exceeds_the_limit_by_one_droplet() {
     let bench = cluster_at_limit(2).await;
     bench.refuses("--undo", "run the command with --extra").await;

@@ -27,6 +27,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_retired() {
     let bench = cluster(1, "");
     bench.deploy("a --fresh").await.succeeds();
@@ -82,6 +83,7 @@ async fn no_advice_puts_a_clone_of_a_rolled_back_version_into_service() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rejection_outlasts_other_releases_and_ends_when_the_version_is_released() {
     let bench = cluster(1, "");
     answer(&bench, 200.0, |image, _| f64::from(image == "a"));
@@ -100,6 +102,7 @@ async fn a_rejection_outlasts_other_releases_and_ends_when_the_version_is_releas
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
     let bench = cluster(1, "");
     for line in ["a --fresh", "--undo --retire-base", "built"] {
@@ -124,6 +127,7 @@ async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failed_renewal_rejects_no_version() {
     let bench = cluster(1, "");
     bench.start("web-snapshot --renew").await;

@@ -38,6 +38,7 @@ async fn what_would_block_a_release_is_refused_with_the_way_out() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn undo_needs_a_place_and_the_snapshot() {
     let mut bench = cluster(2, "");
     bench.deploy("a").await.succeeds();
@@ -56,6 +57,7 @@ async fn undo_needs_a_place_and_the_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn undo_after_a_rejection_leads_to_the_version_before_the_one_in_use() {
     let bench = cluster(2, "");
     bench.deploy("a").await.succeeds();
@@ -73,6 +75,7 @@ async fn undo_after_a_rejection_leads_to_the_version_before_the_one_in_use() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_blocked_release_is_shown_and_given_up_and_scaling_goes_on() {
     let mut bench = cluster(1, "");
     bench.start("a").await;
@@ -165,6 +168,7 @@ async fn in_a_pause_it_waits_and_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn clones_are_resized_although_their_size_is_a_fallback() {
     let mut bench = cluster(2, "");
     Arc::make_mut(&mut bench.spec).clone.fallback_sizes =
@@ -270,6 +274,7 @@ async fn of_two_droplets_with_one_name_the_advice_checks_and_replaces_the_unheal
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn two_short_outages_do_not_end_a_long_wait_for_another_machine() {
     use dropscale::simulator::{ApiError, ApiFault, World};
 

@@ -82,6 +82,7 @@ async fn of_the_snapshots_of_interrupted_deploys_only_the_newest_has_a_place() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_snapshot_that_is_older_than_the_records_keeps_its_place() {
     let bench = cluster(1, "");
     bench.take(&["early1", "early2", "early3"]).await;
@@ -101,6 +102,7 @@ async fn a_snapshot_whose_record_is_missing_keeps_its_place() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_reload_during_a_release_can_save_a_snapshot() {
     let cases: [(_, &[&str], &[&str]); 3] =
         [(None, &[], &[]), (Some(3), &[], &["early1"]), (Some(2), &["early1"], &["early2"])];

@@ -68,6 +68,7 @@ async fn undo_takes_five_minutes_at_most_and_seconds_if_the_others_can_carry_the
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_starts_to_fail_is_taken_back_and_no_good_droplet_is_blamed() {
     let bench = real_cluster(4, 5);
     let fails_at = bench.world.with(|world| world.now_ms()) + 11 * 60_000;
@@ -87,6 +88,7 @@ async fn a_version_that_starts_to_fail_is_taken_back_and_no_good_droplet_is_blam
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn without_room_bad_clones_make_it_one_at_a_time() {
     let mut bench = cluster(3, "");
     bench.deploy("a --extra").await.succeeds();
@@ -98,6 +100,7 @@ async fn without_room_bad_clones_make_it_one_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn failing_clones_make_room_unless_the_good_version_fails_too() {
     for does_base_fail in [false, true] {
         let mut bench = cluster(2, "");
@@ -113,6 +116,7 @@ async fn failing_clones_make_room_unless_the_good_version_fails_too() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn autoscaling_removes_no_clone_that_the_minimum_needs_after_the_release() {
     let mut bench = cluster(2, "");
     (bench.configure().min, bench.configure().scale_down) = (3, [(Metric::Load, 40.0)].into());
@@ -148,6 +152,7 @@ async fn a_repair_gets_time_for_its_health_check_although_nothing_else_serves() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_accepted_version_whose_clones_fail_names_the_way_out() {
     let mut bench = cluster(1, "");
     bench.world.with(|world| world.add_snapshot("dead", Flaw::Dead));

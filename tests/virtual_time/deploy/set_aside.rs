@@ -83,6 +83,7 @@ async fn a_release_replaces_no_further_clone_and_its_rollback_loses_none() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_notification_says_rolled_back_while_the_version_serves() {
     let bench = cluster(2, "");
     bench.deploy("built").await.succeeds();

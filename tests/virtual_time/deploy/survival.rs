@@ -29,6 +29,7 @@ fn base_tags(bench: &Bench, start: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_that_clones_confirm_is_restored() {
     for lose in [erase_tags, recreate_base] {
         let bench = cluster(1, "");
@@ -90,6 +91,7 @@ async fn what_cannot_be_restored_is_reported_with_the_command_that_settles_it() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_tags_of_a_deleted_cluster_do_not_count() {
     let bench = cluster(0, "load_balancer.tag = 'web'");
     bench.deploy("a").await.succeeds();
@@ -104,6 +106,7 @@ async fn the_tags_of_a_deleted_cluster_do_not_count() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_that_7f3c787_began_is_continued() {
     // The last one would never end there.
     for (state, in_use, other, expected) in [

@@ -177,6 +177,7 @@ async fn a_blocked_release_goes_on_when_the_metrics_can_be_read_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_further_batch_starts_while_error_counts_cannot_be_read() {
     let bench = cluster(2, "");
     bench.start("a").await;
@@ -208,6 +209,7 @@ async fn going_back_removes_no_droplet_while_the_health_of_its_successor_cannot_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_load_balancer_that_reports_no_health_at_all_blocks_the_release() {
     let mut bench = cluster(1, "");
     // Each result is too old when it arrives.
@@ -224,6 +226,7 @@ async fn a_load_balancer_that_reports_no_health_at_all_blocks_the_release() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_joins_after_an_hour_gets_time_for_its_checks() {
     let mut bench = cluster(1, "boot.time = '59m'");
     Arc::make_mut(&mut bench.spec).timing.boot = MINUTE * 70;

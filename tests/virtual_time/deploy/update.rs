@@ -51,6 +51,7 @@ fn check(text: &str, part: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_base_droplet_returns_when_its_snapshot_is_accepted_and_not_before() {
     for freshness in [" --fresh", ""] {
         let bench = cluster(2, "");
@@ -70,6 +71,7 @@ async fn the_base_droplet_returns_when_its_snapshot_is_accepted_and_not_before()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_advice_puts_an_untried_update_into_service_and_attach_warns() {
     for flag in [" --retire-base", ""] {
         let bench = cluster(1, "");
@@ -140,6 +142,7 @@ async fn a_base_droplet_that_is_rebuilt_during_the_release_stays_out() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_base_droplet_that_is_taken_out_again_after_its_return_stays_out() {
     for is_by_command in [true, false] {
         let bench = cluster(2, "");
@@ -164,6 +167,7 @@ async fn a_base_droplet_that_is_taken_out_again_after_its_return_stays_out() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_earlier_snapshot_never_brings_a_later_update_back() {
     let bench = cluster(1, "");
     bench.update_base("first", Flaw::None).await;
@@ -236,6 +240,7 @@ async fn only_errors_far_beyond_the_share_of_the_canary_may_have_another_cause()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_second_snapshot_with_the_configured_name_gets_a_canary_and_a_way_back() {
     for flaw in [Flaw::Errors, Flaw::None] {
         let bench = cluster(0, "");

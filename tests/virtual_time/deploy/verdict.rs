@@ -58,6 +58,7 @@ fn reloads_of_missing_pages_are_no_scanner() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rise_of_client_errors_is_named_with_its_likely_causes() {
     for (share_of_files, passes) in [(0.0, true), (0.15, true), (0.8, false)] {
         let bench = cluster(2, "");
@@ -118,6 +119,7 @@ async fn errors_that_have_passed_are_named_until_the_next_release() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nothing_rejects_a_version_after_its_last_batch_has_passed() {
     for clones in [1, 3] {
         let mut bench = cluster(clones, "");
@@ -139,6 +141,7 @@ async fn nothing_rejects_a_version_after_its_last_batch_has_passed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_watcher_shows_every_error_that_the_verdict_counts() {
     let bench = cluster(2, "");
     let mut watcher = bench.observer(&bench.cloud(2));
@@ -195,6 +198,7 @@ async fn is_rejected_for(errors: [f64; 3], old_droplets: u32, requests_per_secon
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn one_complete_sample_rejects_a_canary_whose_whole_share_fails() {
     for (errors, old_droplets) in
         [([0.0, 0.25, 0.25], 3), ([0.0, 0.05, 0.27], 3), ([0.0, 0.1, 0.18], 4)]
@@ -256,6 +260,7 @@ async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fail
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
     for (new, words) in [
         (0.0, "no more errors than before (2.3%)"),
@@ -301,6 +306,7 @@ async fn droplets_that_the_simulated_past_has_removed_leave_no_errors() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_bad_version_right_after_another_is_not_compared_with_that() {
     let bench = cluster(2, "");
     answer(&bench, 200.0, |image, _| match image {
@@ -320,6 +326,7 @@ async fn a_bad_version_right_after_another_is_not_compared_with_that() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn suspicion_that_remains_keeps_the_old_version_unless_that_is_off() {
     for minutes in [Some(5.0), None] {
         let mut bench = cluster(1, "");
@@ -339,6 +346,7 @@ async fn suspicion_that_remains_keeps_the_old_version_unless_that_is_off() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
     for (settings, requests) in [("load_balancer.network = true", 40.0), ("", 0.02), ("", 0.0)] {
         let bench = cluster(1, settings);

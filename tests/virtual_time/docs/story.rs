@@ -103,6 +103,7 @@ async fn check_story(name: &str, keys: &[(u64, &str)], length_s: u64) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn untouched_the_demo_has_one_rise_and_one_fall() {
     check_story("untouched", &[], 120).await;
 }
@@ -280,6 +281,7 @@ async fn droplets_that_a_surge_outgrows_are_not_called_useless() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
     let screens = play(DEFAULT_SEED, &[(3, "Ve")], 45).await;
     let rejected: Vec<_> =
@@ -291,6 +293,7 @@ async fn at_120_columns_the_events_give_the_whole_reason_for_a_rejection() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_that_has_started_is_no_longer_invited() {
     let VirtualDemo { mut worker, options } =
         start(DEFAULT_SEED, fixtures::now(), fixtures::options()).await;
@@ -397,6 +400,7 @@ async fn an_addition_that_steps_aside_reads_as_one_addition() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_second_fault_hits_another_droplet() {
     let screens = play(DEFAULT_SEED, &[(2, "FK")], 6).await;
     let last = screens.last().unwrap();

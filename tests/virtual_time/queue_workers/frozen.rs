@@ -34,6 +34,7 @@ async fn only_the_frozen_worker_is_held_and_the_minimum_serves() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn single_runs_remove_the_others_too() {
     let bench = with_frozen_worker("");
     bench.down().await;
@@ -46,6 +47,7 @@ async fn single_runs_remove_the_others_too() {
 
 /// The command stops each worker before it fails, so that all of them look frozen afterwards.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_second_clone_that_does_not_drain_stops_removals() {
     let bench = workers(5, &format!("{BACKLOG}\nmax_step = 1"));
     let mut controller = bench.controller();
@@ -66,6 +68,7 @@ async fn a_second_clone_that_does_not_drain_stops_removals() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_replaces_the_others_and_then_names_the_frozen_worker() {
     let bench = with_frozen_worker("");
     bench.down().await;

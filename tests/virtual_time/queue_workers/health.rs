@@ -25,6 +25,7 @@ async fn a_clone_that_keeps_failing_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nothing_is_replaced_while_most_droplets_fail() {
     let bench = replacing();
     bench.queue().broken = vec!["check"];
@@ -37,6 +38,7 @@ async fn nothing_is_replaced_while_most_droplets_fail() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn health_is_unknown_if_the_check_is_absent_or_cannot_run() {
     for check in [None, Some(local("missing"))] {
         let mut bench = replacing();
@@ -49,6 +51,7 @@ async fn health_is_unknown_if_the_check_is_absent_or_cannot_run() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_check_that_cannot_run_blocks_a_release_but_not_scaling_up() {
     let mut bench = replacing();
     Arc::make_mut(&mut bench.spec).clone.check = Some(local("missing"));
@@ -95,6 +98,7 @@ async fn failing_workers_are_made_up_for_again_once_the_check_has_passed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn one_droplet_that_passes_is_enough_to_make_up_for_the_others() {
     let bench = workers(1, &format!("{BACKLOG}\nmin = 2"));
     let mut controller = bench.controller();

@@ -66,6 +66,7 @@ async fn the_wait_before_scaling_down_survives_one_unknown_reading_and_restarts_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_average_scales_like_the_cpu_and_a_latency_one_droplet_at_a_time() {
     let bench = workers(1, "metrics.busy = { command = 'count', average = 50 }");
     bench.set_backlog("90");

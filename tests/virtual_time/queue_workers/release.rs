@@ -48,6 +48,7 @@ async fn a_version_that_fails_its_check_is_taken_back_without_killing_its_jobs()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failing_drain_blocks_a_release_until_it_works_again() {
     let bench = workers(3, BACKLOG);
     (bench.queue().broken, bench.queue().job_time) = (vec!["drain"], MINUTE);

@@ -113,6 +113,7 @@ fn an_event_that_the_reader_knows_is_left_out_whoever_reported_it_first() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = RecordedCluster::new(3, START, folder.path(), "a", RETENTION);
@@ -188,6 +189,7 @@ fn a_line_that_is_being_written_is_read_once_it_is_whole() {
 
 /// `DROPSCALE_FUZZ_ROUNDS` runs it for longer.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn damage_costs_only_its_own_lines() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = RecordedCluster::new(2, START, folder.path(), "a", RETENTION);

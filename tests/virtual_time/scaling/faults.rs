@@ -156,6 +156,7 @@ async fn fault_10_a_create_request_that_timed_out_is_not_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_was_left_unfinished_long_ago_is_removed() {
     let bench = Bench::new(FAST);
     bench.make_clone("web002", &[&pending(0).pending()]);

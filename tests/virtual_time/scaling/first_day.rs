@@ -75,6 +75,7 @@ async fn a_wrong_health_check_costs_one_clone_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn failing_droplets_that_are_busy_or_silent_may_be_overloaded() {
     let signs: [fn(&mut World, u64); 2] =
         [World::toggle_runaway, |world, id| world.set_agent(id, false)];

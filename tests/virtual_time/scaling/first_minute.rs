@@ -178,6 +178,7 @@ async fn every_wait_notices_that_its_droplet_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_worker_drains_only_after_the_end_of_a_hook_that_has_outlived_its_timeout() {
     for hooks in [remote_hooks(MINUTE, true), remote_hooks(MINUTE, false)] {
         let mut bench = workers(0, "target.cpu = 90");
@@ -233,6 +234,7 @@ async fn a_worker_on_which_no_hook_has_started_needs_only_its_drain() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_a_fault_that_lasts_rejects_a_release() {
     for (end_s, version) in [(101, "a"), (219, "a"), (500, OLD)] {
         let mut bench = workers(1, BACKLOG);

@@ -94,6 +94,7 @@ async fn a_hook_that_passes_is_tried_once_and_sends_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_hook_that_fails_for_five_minutes_is_reported_until_it_passes() {
     for (minutes, expected) in [(4, &[][..]), (9, &["droplet_failing", "recovered"])] {
         let (site, hook) = site_with(TYPO, "");
@@ -152,6 +153,7 @@ async fn only_the_unchecked_clone_that_keeps_failing_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_the_load_needs_only_leaves_if_requests_fail() {
     for (error_share, count) in [(0.0, 3), (1.0, 2)] {
         let (site, _) = busy_site_with(30.0, WEB002_IS_BROKEN, "");
@@ -221,6 +223,7 @@ fn interrupt(site: &Site, tags: &[&str]) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_recovery_keeps_a_droplet_out_that_fails_the_hook_alone() {
     for tags in [&[ROLLING_TAG][..], &[REBOOTING_TAG, ROLLING_TAG]] {
         let (site, _) = site_with(WEB002_IS_BROKEN, "");

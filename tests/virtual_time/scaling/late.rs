@@ -158,6 +158,7 @@ async fn a_person_stops_a_removal_in_the_last_second_of_draining() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_protection_before_the_shutdown_stops_the_deletion() {
     for lag in LAGS {
         let bench = late(1, lag, "").await;
@@ -242,6 +243,7 @@ async fn a_release_that_another_machine_has_just_started_does_not_seem_to_have_e
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_single_404_changes_nothing() {
     for (change, names) in [(Change::Up(1), &["web001", "web002"][..]), (down(), &[])] {
         let undisturbed = cluster(1, "");

@@ -32,6 +32,7 @@ fn slow(leases: u32) -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_long_operation_keeps_its_lock() {
     let bench = slow(5);
     let begun = tokio::time::Instant::now();

@@ -95,6 +95,7 @@ async fn an_earlier_release_changes_nothing_while_limits_apply() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_service_scales_up_soon_after_the_account_has_room_again() {
     let make_room: [fn(&mut World); 2] = [
         |world| world.set_droplet_limit(4),

@@ -84,6 +84,7 @@ async fn a_hand_made_droplet_that_the_load_balancer_refuses_stays() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn scaling_down_never_removes_a_droplet_that_a_person_created() {
     let bench = calm(&format!("{FAST}\ncluster = {{ clones = 2, foreign = true }}"));
     auto_for_an_hour(&bench).await;
@@ -96,6 +97,7 @@ async fn scaling_down_never_removes_a_droplet_that_a_person_created() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn droplets_added_by_a_person_never_cause_a_removal() {
     let bench = busy(&format!("{FAST}\ncluster = {{ clones = 3 }}"));
     assert_eq!(bench.count(), bench.policy.max);
@@ -106,6 +108,7 @@ async fn droplets_added_by_a_person_never_cause_a_removal() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_only_healthy_droplet_is_not_removed_because_the_others_are_idle() {
     let bench = calm(&format!("{FAST}\ncluster = {{ clones = 3 }}"));
     let newest = id(&bench, "web003");
@@ -143,6 +146,7 @@ async fn the_last_healthy_droplet_is_not_even_removed_on_request() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_removal_starts_that_would_leave_mostly_failing_droplets() {
     let bench =
         calm(&format!("{FAST}\ncluster = {{ clones = 2 }}\nload_balancer = {{ tag = \"web\" }}"));

@@ -153,6 +153,7 @@ async fn a_clone_that_did_not_serve_returns_to_where_it_was() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_the_load_balancer_refuses_stays_detached() {
     for status in [422, 500] {
         let bench = Bench::new(BY_ID);

@@ -57,6 +57,7 @@ fn works(world: &World, droplet: &Droplet) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_fails_the_hook_after_its_update_stays_outside() {
     let mut bench = site().await;
     bench.check_with(works);

@@ -230,6 +230,7 @@ async fn a_version_that_starts_to_fail_after_its_canary_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_goes_on_unchecked() {
     // Once the base droplet is retired, no droplet serves the earlier version.
     for (clones, line) in [(1, "built"), (0, "built --retire-base")] {

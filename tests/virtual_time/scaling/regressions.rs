@@ -331,6 +331,7 @@ async fn a_duplicate_created_by_one_request_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_appears_after_minutes_does_not_disappear_in_a_late_response() {
     for (seed, seconds) in (0..20).zip([75, 90].into_iter().cycle()) {
         let late = format!(

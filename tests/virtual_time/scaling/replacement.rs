@@ -128,6 +128,7 @@ async fn nothing_is_removed_first_if_no_clone_could_be_added_afterwards() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_busy_cluster_gets_its_replacement_unless_it_needs_both_clones() {
     let bench = busy_cluster(2, 80.0, "").await;
     assert_eq!(bench.replace("web001").await.1, Ok(()));

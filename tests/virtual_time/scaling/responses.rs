@@ -163,6 +163,7 @@ async fn a_batch_is_blamed_as_a_whole() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_good_series_only_waits_for_one_further_sample() {
     let mut durations = Vec::new();
     for has_responses in [true, false] {

@@ -15,6 +15,7 @@ use crate::deploy::driver::{MINUTE, cluster};
 use crate::support::driving;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failed_removal_is_finished_once_a_person_has_scaled() {
     let bench = Bench::new("");
     bench.by_hand("web001", |world, id| {
@@ -53,6 +54,7 @@ async fn release_with_lasting_locks() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn while_locks_stay_deploy_leaves_the_retries_to_a_service_even_if_that_has_died() {
     let bench = release_with_lasting_locks().await;
     bench.tag_base(&format!("dropscale-seen:web:{}:on:1:4:server", bench.clock.now().as_second()));
@@ -65,6 +67,7 @@ async fn while_locks_stay_deploy_leaves_the_retries_to_a_service_even_if_that_ha
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn without_a_service_deploy_retries_although_its_locks_stay() {
     let bench = release_with_lasting_locks().await;
     bench.deploy_until("a", sleep(MINUTE * 20)).await.says(RETRY);

@@ -49,6 +49,7 @@ fn characters_that_windows_1252_loses_change_no_number() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_file_in_windows_1252_gives_the_same_trace_or_is_refused_for_its_encoding() {
     let titles = [
         "Requêtes_/_s",
@@ -115,6 +116,7 @@ fn text_beside_packed_data_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn long_lines_do_not_hide_the_separators() {
     let note = "x".repeat(70_000);
     for (titles, line_end) in [("note", "\n"), (&note, "\n"), ("note", "\r"), (&note, "\r")] {

@@ -68,6 +68,7 @@ fn log_of(format: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_requests_that_logs_knows_are_counted_without_other_lines() {
     for format in [
         SINATRA,
@@ -85,6 +86,7 @@ fn the_requests_that_logs_knows_are_counted_without_other_lines() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_log_in_json_is_read_line_by_line_and_so_has_no_largest_size() {
     for fields in [
         r#""path":"/","status":200"#,
@@ -106,6 +108,7 @@ fn a_report_in_json_is_no_log_although_it_names_a_method_and_a_path() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_request_with_several_lines_counts_once() {
     for lines in [
         [
@@ -124,6 +127,7 @@ fn a_request_with_several_lines_counts_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_application_may_log_a_level_and_no_status() {
     const FAILURE: &str = "[2026-03-02T13:00:30Z] ERROR GET /a 500";
     for format in [
@@ -160,6 +164,7 @@ fn a_format_of_nginx_needs_no_status() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_access_log_of_an_unknown_format_is_called_that() {
     let of_aws = "https %FT%T.376735Z app/shop/0a1b 192.0.2.1:56398 10.0.0.7:80 0.001 0.020 0.000 \
                   200 200 125 859 \"GET https://shop.example:443/cart HTTP/1.1\"";
@@ -176,6 +181,7 @@ fn an_access_log_of_an_unknown_format_is_called_that() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_format_of_nginx_has_its_fields_in_any_order() {
     for format in [
         "[%FT%T+00:00] | 192.0.2.1 | GET | /a | 200 | 5",
@@ -192,6 +198,7 @@ fn a_format_of_nginx_has_its_fields_in_any_order() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_request_that_a_server_and_its_application_log_counts_once() {
     const NGINX: &str = r#"192.0.2.1 - - [%d/%b/%Y:%T +0000] "GET / HTTP/1.1" 200 5"#;
     const RAILS: &str = "%FT%TZ INFO Completed 200 OK in 2ms";
@@ -216,6 +223,7 @@ fn a_request_that_a_server_and_its_application_log_counts_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_table_of_requests_keeps_the_rows_without_a_response() {
     for (titles, rows) in [
         ("time,message\n", ["%FT%T.120Z,GET /a 500 3ms", "%FT%T.170Z,GET /a"]),
@@ -256,6 +264,7 @@ fn a_log_without_a_zone_takes_the_option() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_report_that_names_statuses_is_no_log() {
     let table = format!("time,series,rps\n{}", log_of("%FT%TZ,GET /cart 200,20"));
     let json = log_of(r#"{"time":"%FT%TZ","path":"/","status":200,"count":20}"#);

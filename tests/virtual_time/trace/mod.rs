@@ -428,6 +428,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(48, ProptestConfig::default().cases)))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn any_format_gives_the_same_traffic(
         rows in proptest::collection::vec(0..5_000_000_u32, 3..40),
         start in 15_000_000..30_000_000_i64,
@@ -483,6 +484,7 @@ fn a_unit_counts_wherever_the_file_states_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_endless_line_is_refused() {
     for start in ["", "time,requests\n0,1\n", "a - - [02/Mar/2026:13:05:00 +0100] \"GET /\"\n"] {
         let input = std::io::Read::chain(start.as_bytes(), std::io::repeat(b'x'));

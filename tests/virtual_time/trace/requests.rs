@@ -7,6 +7,7 @@ use super::{hours, per_second, rates, read, read_with, refusal, seconds};
 use crate::support::sample::small_or_full;
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_rows_of_a_table_of_requests_are_counted() {
     for (titles, row) in [
         ("time", "@"),
@@ -68,6 +69,7 @@ fn subrequests_belong_to_one_request_unless_the_rows_are_groups() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_number_that_is_zero_for_a_request_does_not_count_requests() {
     let json = r#"{"AISecurityTokenCount":#,"ClientRequestMethod":"GET","ClientRequestURI":"/cart","EdgeResponseStatus":200,"EdgeStartTimestamp":"@"}"#;
     let titles = "EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI,AnyNewCount";
@@ -84,6 +86,7 @@ fn a_number_that_is_zero_for_a_request_does_not_count_requests() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_report_can_count_zero_requests() {
     for title in ["RequestCount", "http_requests", "value"] {
         let titles = format!("time,method,path,status,{title}");
@@ -128,6 +131,7 @@ fn a_unit_makes_numbers_at_irregular_times_rates() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn rows_of_measurements_are_not_counted() {
     let minutes = |titles: &str, rows: &str| {
         seconds(titles, |minute| rows.replace('@', &(1_772_445_600 + minute * 60).to_string()))
@@ -171,6 +175,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(24, 256)))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn a_table_of_requests_gives_the_same_traffic_as_their_log(
         seconds in prop::collection::vec(0..600_i64, 20..200),
     ) {

@@ -114,6 +114,7 @@ fn a_unit_does_not_make_different_things_alike() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rate_is_read_rather_than_the_running_total_beside_it() {
     for titles in [
         "Timestamp,Requests/s,Total Request Count",
@@ -217,6 +218,7 @@ fn calendar(titles: &str, rows: i64, cells: impl Fn(i64) -> String) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn parts_of_the_time_and_flags_are_no_requests() {
     for (titles, cells) in [
         ("ds,y,hour,dayofweek,is_weekend", "%F %T,#,%-H,%w,?"),
@@ -279,6 +281,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(12, 256)))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn columns_of_the_calendar_never_change_the_traffic(
         servers in prop::collection::vec([2..900_u32, 2..900_u32], 30..60),
         parts in prop::sample::subsequence(&["%Y", "%-d", "%-j", "%u", "%w", "%-H"], 1..4),

@@ -98,6 +98,7 @@ async fn readings(stage: &mut Stage, within: Duration) -> Vec<Timestamp> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn details_are_updated_while_a_droplet_is_inspected() {
     let mut stage = Stage::new(false);
     stage.until("refreshed", |c| c.observation().is_some()).await;

@@ -167,6 +167,7 @@ async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
     let stage = steady(55, "max = 5\nfast_path = true", Reach::Initial).await;
     stage.multiply_load(2.0);
@@ -190,6 +191,7 @@ async fn it_doubles_again_if_the_new_droplets_are_busy_too_up_to_the_maximum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn one_runaway_droplet_is_no_reason() {
     let stage = steady(55, "fast_path = true\nscale_up_after = '1h'", Reach::All).await;
     let droplet = stage.droplets()[1];

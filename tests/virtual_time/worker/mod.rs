@@ -238,6 +238,7 @@ async fn auto_scales_up_under_load_and_down_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_target_adds_several_droplets_at_once() {
     let mut stage = Stage::with(|setup| {
         let mut tracking = cluster(true);
@@ -253,6 +254,7 @@ async fn a_target_adds_several_droplets_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nothing_is_scaled_during_a_pause() {
     let mut stage = Stage::new(true);
     let refreshed = stage.until("refreshed", |c| c.observation().is_some()).await;
@@ -353,6 +355,7 @@ async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_cluster_is_refreshed_less_often_until_it_is_shown() {
     let mut stage = Stage::with(|setup| setup.focus = Some(1));
     stage.until("refreshed", |c| c.observation().is_some()).await;

@@ -60,6 +60,7 @@ async fn the_cluster_is_refreshed_during_an_operation_and_its_phases_are_shown()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_confirmed_clone_is_removed_although_a_newer_one_exists() {
     let mut stage = Stage::new(false);
     for _ in 0..2 {
@@ -85,6 +86,7 @@ async fn stopping_releases_the_lock_and_the_next_run_finishes_the_operation() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_finishes_an_unfinished_operation_first() {
     let mut next = Stage::new(false).interrupted_by(cluster(false)).await;
     next.until("refreshed", |c| c.observation().is_some()).await;
@@ -98,6 +100,7 @@ async fn a_command_finishes_an_unfinished_operation_first() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_runs_although_another_controller_finishes_the_unfinished_operation() {
     let mut next = Stage::new(false).interrupted_by(rarely_polled()).await;
     next.until("refreshed", |c| c.observation().is_some()).await;
@@ -153,6 +156,7 @@ async fn a_requested_clone_serves_after_a_long_creation_without_autoscaling() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn read_only_refuses_every_command() {
     let mut stage = Stage::with(|setup| {
         setup.clusters = vec![cluster(true)];

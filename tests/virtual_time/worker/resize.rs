@@ -71,6 +71,7 @@ async fn scaling_up() -> (SharedWorld, Arc<SimulatedCloud>, Machine) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn more_clones_join_the_running_operation_up_to_the_maximum() {
     let (world, _, here) = scaling_up().await;
     here.resize(5, Change::Up(2)).await;
@@ -85,6 +86,7 @@ async fn more_clones_join_the_running_operation_up_to_the_maximum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn starting_clones_count_towards_the_limit_of_the_load_balancer() {
     let (world, cloud) = world();
     let here = Machine::with_maximum(20, &cloud).await;
@@ -100,6 +102,7 @@ async fn starting_clones_count_towards_the_limit_of_the_load_balancer() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_number_that_is_changed_while_locking_counts_once() {
     let (world, cloud) = world();
     let here = Machine::start(&cloud).await;

@@ -213,6 +213,7 @@ fn a_rejected_token_is_reported_at_once_and_an_outage_after_five_minutes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replaced() {
     let mut alerts = Alerts::default();
     let state = cluster(Fixture::new(3));

@@ -190,6 +190,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn the_true_mean_is_within_the_margin_in_95_percent_of_all_samples() {
         let even = coverage(|_, _, nature| 41.0 + 15.0 * nature);
         let five_percent_at_limit =

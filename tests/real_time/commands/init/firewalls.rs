@@ -94,6 +94,7 @@ fn only_a_public_droplet_needs_the_scope_for_reading() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_existing_cluster_grows_whether_or_not_the_firewall_can_be_extended() {
     for (missing, is_extended) in [("", true), ("firewall:update", false)] {
         let (api, home) = (account_without(missing, PLAIN), Home::new());

@@ -236,6 +236,7 @@ fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_night_opens_while_it_is_loading_and_leaves_no_file_if_that_is_interrupted() {
     let (mut pty, folder) = start_night();
     let files = || std::fs::read_dir(folder.path()).unwrap().count();

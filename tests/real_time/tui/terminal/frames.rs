@@ -75,6 +75,7 @@ fn every_frame_is_complete() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 #[cfg(target_os = "linux")]
 fn a_frame_is_one_write() {
     let (mut pty, _journal) = start(Role::Drifting);

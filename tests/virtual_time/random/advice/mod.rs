@@ -112,6 +112,7 @@ struct Score {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_person_who_does_nothing_leaves_a_clone_behind() {
     let mut story = Story::draw(0);
     story.day.minutes = 9;

@@ -72,6 +72,7 @@ fn a_long_backoff_that_holds_nothing_up_is_not_reported() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_refusal_that_ends_within_a_short_backoff_is_not_reported() {
     let outcome = run(&Plan {
         until_s: 4 * MINUTE_S + 30,

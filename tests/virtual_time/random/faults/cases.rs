@@ -89,6 +89,7 @@ fn the_cluster_grows_beside_a_clone_whose_deletion_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_timer_scales_up_beside_a_clone_whose_deletion_is_refused() {
     let plan = Plan { driver: TIMER, ..Plan::new(3, Fault::DeletionRefused) };
     assert!(!assert_grows(&plan.falling_and_rising()).encounters.is_empty());

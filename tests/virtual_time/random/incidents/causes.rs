@@ -138,6 +138,7 @@ fn failed_droplets(report: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_logs_beat_a_guess_and_their_message_is_in_the_details_and_the_report() {
     let night = Night::briefly_calm("record = true").await;
     night.investigate(Logs::FailingDroplet("web002")).await;
@@ -160,6 +161,7 @@ async fn the_logs_beat_a_guess_and_their_message_is_in_the_details_and_the_repor
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_guess_keeps_its_may() {
     let night = Night::briefly_calm("").await;
     night.set_errors("web002", true, 8).await;
@@ -170,6 +172,7 @@ async fn a_guess_keeps_its_may() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_lines_of_the_logs_only_reach_the_disk_with_record_and_never_a_notification() {
     let cases = [
         (
@@ -199,6 +202,7 @@ async fn the_lines_of_the_logs_only_reach_the_disk_with_record_and_never_a_notif
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn without_record_only_the_reader_of_the_logs_has_their_message() {
     let night = Night::briefly_calm("").await;
     night.investigate(Logs::FailingDroplet("web002")).await;
@@ -211,6 +215,7 @@ async fn without_record_only_the_reader_of_the_logs_has_their_message() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn failures_on_all_droplets_leave_the_title_alone_but_keep_their_message() {
     let night = Night::briefly_calm("record = true").await;
     night.set_errors("web", true, 6).await;
@@ -223,6 +228,7 @@ async fn failures_on_all_droplets_leave_the_title_alone_but_keep_their_message()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_cause_of_one_incident_sticks_neither_to_an_earlier_nor_to_a_later_one() {
     let night = Night::briefly_calm("record = true").await;
     night.set_errors("web", true, 4).await;
@@ -239,6 +245,7 @@ async fn the_cause_of_one_incident_sticks_neither_to_an_earlier_nor_to_a_later_o
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_logs_count_before_the_first_sample_arrives_but_not_after_the_errors() {
     let night = Night::briefly_calm("").await;
     night.set_errors("web002", true, 1).await;
@@ -251,6 +258,7 @@ async fn the_logs_count_before_the_first_sample_arrives_but_not_after_the_errors
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_logs_only_explain_the_failed_check_of_their_own_droplet() {
     for (accused, cause) in
         [("web002", Some("web002 failed 100% of its requests")), ("web001", None)]
@@ -279,6 +287,7 @@ async fn a_hotfix_is_not_blamed_for_the_errors_that_it_was_released_against() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_incident_with_a_cause_says_that_a_part_was_not_observed() {
     let mut night = Night::briefly_calm("").await;
     night.set_errors("web002", true, 8).await;

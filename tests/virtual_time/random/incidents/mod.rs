@@ -267,6 +267,7 @@ async fn a_runaway_program() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_bad_release() {
     let night = Night::start("").await;
     night.request(night.release("web-v3").unwrap()).await;
@@ -296,6 +297,7 @@ async fn a_stalled_database() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
     night.change("web-base", 12, |world, _| world.stall_database(true)).await;
@@ -354,6 +356,7 @@ async fn a_deleted_droplet_gets_no_later_news() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_headline_and_the_event_of_a_scale_up_count_serving_droplets() {
     let night = Night::start("").await;
     night.change("web002", 0, |world, id| assert!(world.power_off(id))).await;

@@ -115,6 +115,7 @@ async fn while_an_incident_lasts_only_a_moved_cursor_brings_the_headline_of_the_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_in_the_headline() {
     let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
     night.change("web-base", 0, |world, _| world.stall_database(true)).await;

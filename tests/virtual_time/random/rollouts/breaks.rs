@@ -37,6 +37,7 @@ fn a_version_that_hangs_in_its_second_batch_is_rolled_back_although_the_traffic_
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_version_is_judged_while_old_droplets_wait_for_less_load() {
     let mut shift = Shift::new(5, 50.0, 8, Task::BreakingRelease);
     shift.surge = Some(Surge { successors: 3, cpu_percent: 85.0, minutes: 300 });
@@ -82,6 +83,7 @@ fn a_trial_clone_does_not_hide_the_errors_of_an_updated_base_droplet() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rejected_update_of_the_base_droplet_is_rejected_again() {
     let mut shift = update_of_serving_base(1, ["from = '10m'"; 2]);
     shift.troubles.pop();

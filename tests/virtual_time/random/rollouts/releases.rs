@@ -82,6 +82,7 @@ fn the_base_droplet_stays_in_a_rush_if_the_spending_limit_allows_no_further_clon
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn only_as_many_leave_as_the_rest_can_spare() {
     let mut shift = surging(8, 30);
     shift.surge.as_mut().unwrap().cpu_percent = 73.0;

@@ -45,6 +45,7 @@ fn a_job_that_leaves_room_and_a_backup_stop_no_series() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_steady_job_does_not_slow_a_release_down() {
     let outcome = beside("kind = 'job'\ncpu = 0.45", Shift::new(3, 48.0, 6, Task::Release));
     assert!(has_succeeded(&outcome) && !outcome.says("Waiting for less load"), "{outcome}");

@@ -11,7 +11,6 @@ use super::old_versions;
 use super::run::{Attempt, Outcome, TICK_S, Tick, run};
 use super::shift::{Shift, Task};
 use crate::random::seeds::{chosen_seeds, try_seeds};
-use crate::support::sample::sample;
 
 const TASKS: [Task; 5] =
     [Task::Release, Task::Release, Task::BadRelease, Task::Rollback, Task::Rollback];
@@ -100,8 +99,9 @@ fn try_seed(seed: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_retired_base_droplet_takes_no_place_and_the_count_does_not_drift() {
-    try_seeds(sample(12, 0..24).collect(), try_seed, "many_seeds_of_small_sites");
+    try_seeds(vec![0, 12], try_seed, "many_seeds_of_small_sites");
 }
 
 mod nightly {

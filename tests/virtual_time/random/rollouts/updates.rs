@@ -109,6 +109,7 @@ fn a_series_only_stops_for_real_errors_and_names_a_suspect() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_patch_that_breaks_everything_stops_at_the_first_droplet() {
     let patch = Patch { failing: 1.0, ..Patch::default() };
     let mut shift = Shift { patch, ..Shift::new(4, 20.0, 4, Task::RollingPatch) };

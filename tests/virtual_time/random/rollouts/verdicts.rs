@@ -53,6 +53,7 @@ fn a_trial_waits_for_the_end_of_an_overload() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn no_remark_blames_a_version_for_the_slowness_of_more_traffic() {
     let outcome = passes(&surging(Task::Release, 75.0, 30));
     assert!(!outcome.says("The new version differs"), "{outcome}");

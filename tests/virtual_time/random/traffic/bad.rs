@@ -20,12 +20,14 @@ fn stall(from: u32, until: u32) -> Trouble {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_stalled_database_keeps_the_droplets_and_gets_one_trial() {
     let words = "All droplets seem to wait for something, such as a database";
     assert_counts(&Day::new(6, 70.0, 45).with(stall(4, 40)), &[6, 7], words);
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn thresholds_keep_them_too() {
     let day = by(Rule::DefaultThresholds, Day::new(4, 14.0, 25).with(stall(4, 40)));
     assert_counts(&day, &[4], "such as a database");
@@ -69,6 +71,7 @@ fn a_droplet_with_other_work_gets_relief_and_keeps_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_clone_that_has_served_proves_the_health_check() {
     let day = Day::new(1, 30.0, 35)
         .with(Trouble::between(Kind::Crash, 2, 1000).on("web-base"))
@@ -80,6 +83,7 @@ fn a_clone_that_has_served_proves_the_health_check() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_mass_failure_gets_one_trial_that_leaves_again() {
     let day = Day::new(6, 70.0, 26).with(Trouble::between(Kind::Crash, 2, 1000));
     assert_counts(&day, &[6, 7, 6], "a new clone has failed the health check too");
@@ -123,6 +127,7 @@ fn growth_is_answered_beside_a_hanging_mount_or_a_backup() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn connections_that_stay_are_named() {
     let day = by(Rule::Cpu, Day::new(3, 55.0, 35))
         .with(Trouble::always(Kind::Sticky))
@@ -135,6 +140,7 @@ fn connections_that_stay_are_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn slow_responses_get_one_trial() {
     let day =
         by(Rule::ResponseTime, Day::new(3, 50.0, 22)).with(Trouble::always(Kind::SlowDatabase));
@@ -142,11 +148,13 @@ fn slow_responses_get_one_trial() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn memory_gets_one_trial() {
     assert_counts(&by(Rule::Memory, Day::new(3, 10.0, 22)), &[3, 4, 3], "did not help");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_backup_on_the_only_droplet_is_answered_once() {
     let day = Day::new(1, 20.0, 25).with(Trouble::between(Kind::Backup, 2, 1000).on("web-base"));
     for (_, outcome) in outcomes(&day) {
@@ -165,6 +173,7 @@ fn the_end_of_a_flood_is_no_outage_but_vanished_traffic_may_be() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_clone_that_warms_up_brings_no_other() {
     let warm_up = Trouble::between(Kind::Backup, 0, 7).on("web002");
     assert_counts(&by(Rule::Cpu, Day::new(2, 66.0, 20)).with(warm_up), &[2, 3], "");

@@ -74,6 +74,7 @@ fn falling_traffic_does_not_lower_the_estimate() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_limit_of_workers_is_untested_until_it_has_been_learned() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.4)));
     let day = Day { min: 4, ..steady(32.0) }.with(workers).with_step(6, 80.0);

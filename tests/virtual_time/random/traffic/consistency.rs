@@ -315,6 +315,7 @@ fn slowness_without_a_target_shows_but_is_no_problem() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_loss_of_a_droplet_is_not_just_tight_while_visitors_suffer() {
     let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 10) };
     end_without_scaling(&day).screen("w").expect("tight");
@@ -337,6 +338,7 @@ fn one_busy_droplet_of_four_stands_out() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn after_a_scale_up_the_dialog_starts_from_the_expected_load() {
     let (moments, _) = moments(&Day::new(5, 84.0, 12).by(Rule::Cpu, Driver::Service), true);
     let expecting = moments.iter().find(|it| it.commands().status.contains("will be ")).unwrap();
@@ -363,6 +365,7 @@ fn the_steps_follow_a_wave() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn traffic_beyond_the_capacity_is_warm() {
     let colours = |add| {
         let end = end_without_scaling(&Day::new(3, 55.0, 8).with_step(1, add));

@@ -150,6 +150,7 @@ fn traffic_that_vanishes_without_errors_keeps_the_droplets_for_an_hour() {
 
 /// The site had a request every 25 seconds, and now has one every four minutes.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_quiet_night_is_no_outage() {
     // The rule keeps room for an hour after a job, so there is a second droplet to remove.
     let evening =

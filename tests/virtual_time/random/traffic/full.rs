@@ -92,6 +92,7 @@ fn a_stall_that_lowers_the_requests_keeps_the_droplets() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_trial_clone_that_has_served_outlasts_a_failed_check() {
     let day = Day { max: 2, ..day(1, 30.0, 70) }
         .with(Trouble::since(Kind::Crash, 2).on("web-base"))

@@ -248,6 +248,7 @@ fn steal_only_explains_slow_responses_on_a_busy_droplet() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
     let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C replaces it"]);
@@ -296,6 +297,7 @@ fn errors_that_have_become_usual_are_not_resolved() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_newest_event_knows_that_errors_have_returned() {
     let errors = Kind::UsualErrors(0.3);
     let day = site(19).with(Trouble::between(errors, 1, 9)).with(Trouble::since(errors, 15));
@@ -332,6 +334,7 @@ fn a_surge_in_which_nothing_succeeds_proves_no_bottleneck() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn traffic_that_slows_responses_down_is_named_before_the_processors_are_full() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.7)));
     let rush = Day { max: 3, ..site(12) }.with(workers).with_step(2, 58.0);
@@ -351,6 +354,7 @@ fn a_rush_on_full_processors_comes_before_the_memory_that_it_takes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_full_disk_is_named_if_its_droplet_can_have_that_many_errors() {
     let cause_with = |errors: Trouble| {
         let (mut causes, _) = causes_after(&Day { max: 3, ..site(45) }.with(errors), |world| {
@@ -381,6 +385,7 @@ fn memory_that_was_full_before_is_only_named_if_fresh_clones_are_well() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn steal_on_all_droplets_singles_out_none() {
     let day = Day { max: 3, ..site(6) }.with(Trouble::always(Kind::Steal(0.3)));
     let status = expect_at_end(&day, &["The hosts take CPU time from all droplets"]);

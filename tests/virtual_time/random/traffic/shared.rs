@@ -32,6 +32,7 @@ pub fn slow_third_party() -> Day {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_trial_clone_that_exhausts_the_connections_leaves_again() {
     for (driver, outcome) in outcomes(&Day { minutes: 40, ..few_connections() }) {
         assert_eq!(outcome.counts(), [4, 5, 4], "{driver:?}\n{outcome}");
@@ -105,6 +106,7 @@ fn errors_in_bursts_teach_no_limit_and_cost_little() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn without_scale_on_errors_a_trouble_adds_nothing_unless_a_target_is_missed() {
     let day = Day { ignores_errors: true, ..day(3, 55.0, 20) }
         .with(Trouble::since(Kind::ThirdParty(2000), 2));

@@ -83,6 +83,7 @@ fn the_laws_of_waiting_hold_on_random_days() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn each_law_of_waiting_can_fail() {
     let is_plain = |day: &Day| {
         let is_calm = day.fate == Fate::Works && day.deletion.is_none() && day.read_lag.is_zero();

@@ -164,6 +164,7 @@ fn started(handle: &Handle) -> Vec<&'static str> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_is_out_within_twenty_seconds_and_the_addition_is_finished_afterwards() {
     let ways = [Way::Command, Way::KeyElsewhere, Way::KeyInSameProcess];
     let days: Vec<_> = pairs([BY_ID, BY_TAG], [WHILE_CREATED, WHILE_CHECKED]).collect();
@@ -192,6 +193,7 @@ async fn a_droplet_is_out_within_twenty_seconds_and_the_addition_is_finished_aft
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn with_a_shortened_time_for_the_health_check_a_failing_clone_still_leaves_soon() {
     let mut bench = rush(BY_ID).await;
     Arc::make_mut(&mut bench.spec).timing.health = MINUTE * 2;
@@ -211,6 +213,7 @@ async fn with_a_shortened_time_for_the_health_check_a_failing_clone_still_leaves
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_steps_aside_even_if_reads_are_later_than_a_persons_tag_lasts() {
     let bench = rush("load_balancer.healthy_after = '2m'\nconsistency.lag = '50s'").await;
     let _service = bench.control_loop(SERVICE, true);
@@ -225,6 +228,7 @@ async fn an_addition_steps_aside_even_if_reads_are_later_than_a_persons_tag_last
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_recovery_of_the_clones_steps_aside_too() {
     let bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);
@@ -265,6 +269,7 @@ async fn a_single_round_of_autoscaling_still_finishes_its_clones_and_reports_the
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_the_minimum_needs_leaves_when_a_clone_serves() {
     for way in [Way::Command, Way::KeyElsewhere, Way::KeyInSameProcess] {
         let mut bench = rush(BY_ID).await;
@@ -290,6 +295,7 @@ async fn a_droplet_that_the_minimum_needs_leaves_when_a_clone_serves() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn another_change_lets_the_addition_end_and_goes_before_the_next_one() {
     for is_same_process in [true, false] {
         let mut bench = rush(BY_ID).await;
@@ -311,6 +317,7 @@ async fn another_change_lets_the_addition_end_and_goes_before_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_withdrawn_change_never_starts() {
     let bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);
@@ -328,6 +335,7 @@ async fn a_withdrawn_change_never_starts() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn withdrawing_a_replacement_leaves_a_waiting_number_of_droplets() {
     let mut bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);
@@ -483,7 +491,7 @@ async fn no_clone_is_lost_when_a_request_of_stepping_aside_fails() {
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_lost_when_either_side_is_killed() {
     let faults = vec![ApiFault::ConnectionLost, ApiFault::ResponseLost];
-    disturb_each_request(faults, true, 3, crate::support::sample::small_or_full(7, 1)).await;
+    disturb_each_request(faults, true, 3, crate::support::sample::small_or_full(19, 1)).await;
 }
 
 mod nightly {

@@ -130,6 +130,7 @@ async fn a_droplet_is_out_within_thirty_seconds_during_any_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_key_takes_a_droplet_out_beside_the_work_of_the_same_interface() {
     for work in [Work::Reboot, Work::Up, Work::Down] {
         let bench = calm("").await;
@@ -189,6 +190,7 @@ async fn a_refusal_names_the_open_lock_and_not_the_work_beside_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rush_gets_its_clones_while_a_command_runs_and_its_droplet_stays_out() {
     let bench = calm("").await;
     let _service = bench.control_loop(SERVICE, true);
@@ -205,6 +207,7 @@ async fn a_rush_gets_its_clones_while_a_command_runs_and_its_droplet_stays_out()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rush_gets_its_clones_while_the_service_itself_drains_one() {
     for is_automatic in [true, false] {
         let mut bench = calm("").await;
@@ -234,6 +237,7 @@ async fn a_rush_gets_its_clones_while_the_service_itself_drains_one() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_steps_aside_when_the_wait_ends_and_is_finished_afterwards() {
     let mut bench = calm("boot.time = '5m'").await;
     let mut colleague = bench.controller_of(COLLEAGUE);
@@ -402,6 +406,7 @@ async fn a_short_step_poll_leaves_requests_during_the_health_check() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn behind_a_closed_lock_a_detach_waits_for_half_an_hour() {
     for (minutes, is_done) in [(3, true), (32, false)] {
         let bench = calm("").await;
@@ -442,6 +447,7 @@ async fn a_waiting_detach_checks_the_minimum_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_that_waits_behind_an_open_lock_holds_up_no_growth() {
     for is_releasing in [false, true] {
         let bench = calm("").await;
@@ -482,6 +488,7 @@ async fn a_reboot_leaves_out_a_clone_whose_detach_was_interrupted() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_attach_that_waits_behind_an_open_lock_holds_up_no_growth() {
     let bench = calm("").await;
     assert_done(bench.detach_by_command().await.as_ref());

@@ -103,6 +103,7 @@ async fn new_clones_join_while_a_remedy_waits_for_the_health_check() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_boots_later_does_not_wait_for_the_health_check_of_the_first() {
     let bench = rush(BY_ID).await;
     bench.world.with(|world| world.start_lasting_fault(LastingFault::OneCreationHangs));
@@ -253,6 +254,7 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn autoscaling_never_replaces_the_clone_that_a_remedy_waits_for() {
     for remedy in [Remedy::Attach, Remedy::PowerOn] {
         let mut bench = rush(BY_ID).await;

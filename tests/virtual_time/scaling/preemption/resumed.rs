@@ -61,6 +61,7 @@ async fn a_resumed_addition_checks_a_clone_only_before_it_gets_requests() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
     for is_urgent in [true, false] {
         let bench = rush(BY_ID).await;
@@ -88,6 +89,7 @@ async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_interrupted_up_is_finished_after_a_detach() {
     // The slow creation outlasts the operation, which hands its clone over.
     let interruptions = [("2m", MINUTE), ("7m", MINUTE * 6)];

@@ -132,6 +132,7 @@ async fn a_rollback_replaces_the_clones_of_an_addition_in_its_first_step() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_replaces_only_as_many_additions_as_the_maximum_allows() {
     // The two idle clones give up their places, but the two that serve only leave if the load allows it.
     for (max, clones, price) in [(12, 4, "$60.00/mo"), (6, 3, "$48.00/mo"), (5, 2, "$36.00/mo")] {
@@ -201,6 +202,7 @@ async fn idle_clones_neither_refuse_a_rollback_nor_ever_serve() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn with_little_room_the_clones_that_serve_are_replaced_as_soon_as_with_plenty() {
     let mut times = Vec::new();
     for (max, hangs) in [(12, false), (7, false), (7, true)] {
@@ -270,6 +272,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_wait_for_a_returning_base_droplet_steps_aside_and_the_release_can_go_on() {
     let bench = before_return_of_base().await;
     let person = async {
@@ -284,6 +287,7 @@ async fn the_wait_for_a_returning_base_droplet_steps_aside_and_the_release_can_g
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_whose_creation_outlasts_its_successor_gets_no_second_one() {
     let bench = rush_after_release(BY_ID).await;
     bench.world.with(|world| world.start_lasting_fault(LastingFault::OneCreationHangs));
@@ -328,6 +332,7 @@ async fn a_canary_is_out_within_a_minute_of_a_rollback() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_steps_aside_only_for_a_rollback_and_goes_on_if_that_never_starts() {
     for (urgency, steps_aside) in [("now", false), ("rollback", true)] {
         let bench = calm(BY_ID).await;
@@ -346,6 +351,7 @@ async fn a_release_steps_aside_only_for_a_rollback_and_goes_on_if_that_never_sta
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_does_not_step_aside_for_another_one() {
     let mut bench = rush_after_release(BY_ID).await;
     bench.configure().min = 3;

@@ -58,6 +58,7 @@ async fn a_harder_time_for_the_others_is_a_new_question_for_a_reboot_but_not_for
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_waiting_replacement_is_asked_about_again_only_if_it_has_lost_the_room_to_add_first() {
     for had_room in [false, true] {
         let mut bench = busy_cluster(3, 10.0, "").await;
@@ -238,6 +239,7 @@ async fn a_command_does_not_wait_long_for_the_lock_of_a_killed_command() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing() {
     let changes = [Change::Up(1), Change::Down(Selection::Count(1))];
     for (change, gap_s) in pairs(changes, [35, 55]) {
@@ -257,6 +259,7 @@ async fn a_command_is_refused_once_late_reads_show_that_autoscaling_adds_nothing
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_waits_for_an_addition_that_cannot_create_its_clones_at_once() {
     let bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);

@@ -176,6 +176,7 @@ fn assert_gave_up(end: &Result<(), ReleaseError>, host: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_first_wait_ends_after_half_an_hour() {
     let bench = cluster(2, "");
     let mut command = Command::new(&bench);

@@ -320,6 +320,7 @@ async fn recovery_does_not_power_on_what_a_person_has_powered_off() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_reboot_whose_response_is_lost_is_not_repeated() {
     let cases = [
         (ApiFault::ResponseLost, 1, REBOOTED),

@@ -96,6 +96,7 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn autoscaling_does_not_replace_a_clone_for_failing_its_check_while_it_boots() {
     let bench = impatient("boot.ready_after = '90s'");
     let (before, autoscale) = (bench.droplets(), Box::pin(bench.serve_for(MINUTE * 10)));
@@ -156,6 +157,7 @@ async fn a_droplet_that_4f3f7fc_has_found_off_is_still_put_back() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_cannot_return_does_not_hold_up_scaling() {
     let mut bench = cluster(1, "");
     bench.kill_reboot(Phase::Boot).await;
@@ -210,6 +212,7 @@ async fn those_who_watch_see_the_droplet_healthy_as_soon_as_the_reboot_has_ended
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn recovery_tries_again_to_attach_a_droplet_that_is_on() {
     let bench = cluster(1, "");
     let before = bench.droplets();

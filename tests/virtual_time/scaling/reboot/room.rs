@@ -78,6 +78,7 @@ fn assert_stopped(end: &Result<(), ReleaseError>, text: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_series_stops_if_the_rest_would_be_overloaded_and_advises_up() {
     for (droplets, percent) in [(2, 59.0), (3, 75.0)] {
         let bench = busy_cluster(droplets, percent, "").await;
@@ -110,6 +111,7 @@ async fn a_series_does_not_wait_for_a_service_that_has_no_reason_to_scale_up() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn slow_responses_and_a_missed_target_stop_nothing() {
     let slow = "[[workload.troubles]]\nkind = 'database'\nfailing = 0.0\nwork = 1.0\ndelay = '2s'";
     for (percent, metric, target, settings) in
@@ -206,6 +208,7 @@ async fn a_series_that_only_lacks_a_returning_droplet_advises_to_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_hold_of_a_killed_series_ends_by_itself() {
     let bench = with_spare_droplet().await;
     sleep(MINUTE * 20).await;

@@ -55,6 +55,7 @@ async fn late_results_are_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_application_that_does_not_return_stops_the_series_however_late_results_are() {
     for (lag, why) in [
         (MINUTE * 3 / 4, "was not healthy"),
@@ -71,6 +72,7 @@ async fn an_application_that_does_not_return_stops_the_series_however_late_resul
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_scale_up_on_another_machine_goes_before_the_next_reboot() {
     let bench = tracking_cpu(9);
     bench.serve_for(MINUTE).await;

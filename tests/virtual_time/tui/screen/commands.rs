@@ -287,6 +287,7 @@ fn the_start_of_a_name_comes_before_other_words() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
     for text in ["a", "s", "c", "f", "fa", "cr", "eq", "wl", "su", "ru", "st"] {
         let tasks = typed(Fixture::new(4).demo(), text).press(KeyCode::Enter);

@@ -217,6 +217,7 @@ pub fn show_past_during_outage(screen: &mut Screen) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
     let mut screen = small(Fixture::new(3).scaling_up());
     show_past_during_outage(&mut screen);
@@ -359,6 +360,7 @@ fn a_need_that_the_load_alone_does_not_explain_names_the_peaks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_order_of_the_table_is_named_whole_or_not_at_all() {
     let state = Fixture::new(6).scaling_up().findings().build();
     let mut orders = 0;

@@ -107,6 +107,7 @@ fn the_help_calls_every_key_by_its_name() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_palette_calls_every_key_by_its_name() {
     let mut screen =
         Screen::with(Fixture::new(4).manual().demo().build(), fixtures::options(), (80, 24));

@@ -463,6 +463,7 @@ fn a_removal_is_estimated_from_the_live_cpu() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_headline_promises_no_room_that_the_live_cpu_rules_out() {
     let demo = crate::docs::story::start(1, fixtures::now(), fixtures::options()).await;
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;

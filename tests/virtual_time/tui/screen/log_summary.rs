@@ -62,6 +62,7 @@ fn three_keys_take_the_failing_droplet_out() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_suspect_needs_no_selection_and_no_key_that_deletes_falls_back_on_it() {
     assert_eq!(page().keys("Dy"), [run(Change::Detach(clone(2)))]);
     assert_eq!(page().keys("iDy"), [run(Change::Detach(clone(2)))]);
@@ -110,6 +111,7 @@ fn pass_minute(screen: &mut Screen, server_errors: f64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn what_the_logs_have_found_lasts_as_long_as_the_same_errors() {
     let mut screen = page();
     screen.keys("i");

@@ -70,6 +70,7 @@ fn the_page_says_what_is_missing_at_every_size() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_paused_page_stands_still_and_only_the_newest_lines_are_kept() {
     let mut screen = page();
     screen.keys(" k");

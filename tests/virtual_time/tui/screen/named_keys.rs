@@ -342,6 +342,7 @@ fn the_headline_says_for_how_long_a_clone_has_been_out() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
     for (min, percent) in [(4, Some(20.0)), (1, Some(95.0)), (1, None)] {
         let mut screen = after(detach);
@@ -527,6 +528,7 @@ fn the_dialog_of_a_replacement_has_one_sentence_the_price_and_the_time() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_dialog_of_a_change_to_one_droplet_has_one_sentence_and_the_time() {
     let cases = [
         (

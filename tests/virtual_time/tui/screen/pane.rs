@@ -56,6 +56,7 @@ fn rows_below(screen: &Screen, heading: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn scrolling_shows_every_word_once_in_both_directions() {
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..3 {
@@ -125,6 +126,7 @@ fn a_job_goes_on_behind_other_tabs_and_can_be_shown_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn what_is_left_for_a_shell_gets_its_line_with_the_flags() {
     let command_flags = [("config", "/etc/my.toml".to_owned())].into_iter().collect();
     let options = Options { command_flags, ..fixtures::options() };

@@ -57,6 +57,7 @@ const PLACES: [&str; 14] = ["", "j", "p", "T", "e", "R", "w", "o", "c", "fj", "0
 
 proptest! {
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn pasted_text_changes_nothing(
         texts in prop::collection::vec(select(&TEXTS), 1..4),
         separator in select(&[" ", "\r", "\n", "\r\n"]),

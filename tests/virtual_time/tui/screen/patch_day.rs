@@ -179,6 +179,7 @@ async fn marked_droplets_are_rebooted_in_turn_and_a_stop_leaves_the_rest_marked(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_can_be_taken_out_while_a_series_runs() {
     let mut desk = Desk::open("min = 2").await;
     desk.keys(":reboot web001 web002\n").await;
@@ -194,6 +195,7 @@ async fn a_droplet_can_be_taken_out_while_a_series_runs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_line_that_has_failed_on_its_last_droplet_needs_a_tick_to_run_on_all() {
     let mut desk = Desk::open("min = 2").await;
     *desk.shell.failing.lock().unwrap() = Some("web001");
@@ -207,6 +209,7 @@ async fn a_line_that_has_failed_on_its_last_droplet_needs_a_tick_to_run_on_all()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
     let mut desk = Desk::open("min = 2").await;
     *desk.shell.failing.lock().unwrap() = Some("web002");
@@ -239,6 +242,7 @@ async fn a_failed_command_ends_its_series_and_the_same_line_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn at_the_minimum_a_single_reboot_adds_a_clone_first() {
     let mut desk = Desk::open("min = 5").await;
     desk.keys("jb").await;
@@ -256,6 +260,7 @@ async fn at_the_minimum_a_single_reboot_adds_a_clone_first() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_stop_during_the_addition_runs_no_command() {
     let mut desk = Desk::open("min = 5").await;
     desk.keys(":run --rolling --on web001 update\n").await;
@@ -268,6 +273,7 @@ async fn a_stop_during_the_addition_runs_no_command() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_command_for_all_waits_for_a_clone_that_is_being_added() {
     let mut desk = Desk::open("min = 2").await;
     desk.keys("u").await;
@@ -316,6 +322,7 @@ async fn the_next_step_obeys_a_raised_minimum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_series_that_is_stopped_before_its_addition_buys_no_clone() {
     let mut desk = Desk::open("min = 5").await;
     let lock = Lock::new(desk.site.world.clock().now(), Nonce::new(999)).tag("web");
@@ -384,6 +391,7 @@ fn press_ctrl_c(screen: &mut Screen) -> Vec<Task> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn during_a_series_ctrl_c_closes_a_prompt_then_asks_and_then_quits() {
     let mut desk = during_series().await;
     for keys in [":doctro", "/web", "?", "u", "b", "L"] {
@@ -399,6 +407,7 @@ async fn during_a_series_ctrl_c_closes_a_prompt_then_asks_and_then_quits() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_ctrl_c_that_does_not_quit_still_drops_a_change_that_is_held() {
     let desk = during_series().await;
     let mut session = Session::new(cluster(false), "");
@@ -408,6 +417,7 @@ async fn a_ctrl_c_that_does_not_quit_still_drops_a_change_that_is_held() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn quitting_waits_for_the_step_of_a_series_unless_its_box_is_cleared() {
     let mut desk = during_series().await;
     desk.keys("q ").await;
@@ -432,6 +442,7 @@ async fn quitting_waits_for_the_step_of_a_series_unless_its_box_is_cleared() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_word_by_stops_no_series() {
     let desk = during_series().await;
     let mut session = Session::new(cluster(false), "");
@@ -441,6 +452,7 @@ async fn the_word_by_stops_no_series() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn quitting_does_not_wait_for_a_droplet_that_is_back_in_the_load_balancer() {
     let mut desk = during_series().await;
     desk.keys("q").await;
@@ -449,6 +461,7 @@ async fn quitting_does_not_wait_for_a_droplet_that_is_back_in_the_load_balancer(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_w_stops_a_series_in_the_dialog_of_another() {
     let mut desk = during_series().await;
     desk.keys(":run --rolling update\n").await;
@@ -458,6 +471,7 @@ async fn only_w_stops_a_series_in_the_dialog_of_another() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_dialog_of_a_release_says_that_it_stops_the_series() {
     let mut desk = during_series().await;
     desk.keys("Nnew snapshot\n").await;
@@ -465,6 +479,7 @@ async fn the_dialog_of_a_release_says_that_it_stops_the_series() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_stop_that_comes_too_late_starts_no_reboot() {
     let mut desk = Desk::open("min = 2").await;
     desk.keys("j:reboot web002 web003\n").await;
@@ -585,6 +600,7 @@ fn a_command_for_all_droplets_at_once_needs_a_tick() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn nothing_runs_if_dropscale_only_reads() {
     for line in [":run --on web001 id", ":run --rolling --on web001 id", ":reboot web001 web002"] {
         let mut screen = Screen::new(Fixture::new(3).read_only());
@@ -633,6 +649,7 @@ fn quick_marks_are_no_text_but_the_spaces_of_a_sentence_mark_nothing() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn no_typed_or_pasted_text_starts_a_series_or_runs_a_command() {
     let texts = [
         "by\r",

@@ -103,6 +103,7 @@ fn charts_stand_out_from_black_and_white() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn on_a_known_background_every_letter_has_a_contrast_of_four_and_a_half() {
     // Black, and the backgrounds of Ubuntu, Solarized and One Dark.
     let dark = [[0; 3], [48, 10, 36], [0, 43, 54], [40, 44, 52]].map(|paper| ("dark", paper));

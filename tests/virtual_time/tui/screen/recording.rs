@@ -281,6 +281,7 @@ fn the_logs_of_a_moment_say_that_they_lack_a_droplet_which_is_gone() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn on_an_incident_that_is_over_the_key_for_the_logs_shows_the_lines_that_were_kept() {
     let mut screen = night(3, (80, 24));
     screen.expect("T final logs");

@@ -82,6 +82,7 @@ fn the_dialogs_of_a_release_and_a_rollback_have_one_sentence_the_price_and_the_t
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn versions_are_shown_while_they_differ() {
     let mut screen = with_new_snapshot();
     screen.expect_absent("VERSION");
@@ -303,6 +304,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_and_its_reasons_are_drawn_at_any_size() {
     for (state, verdict) in
         [(ReleaseState::Rejected, "start"), (ReleaseState::Accepted, "works-1800-10-10")]

@@ -52,6 +52,7 @@ fn with_one_off() -> Screen {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_typed_number_counts_serving_droplets_like_the_scale_command() {
     let cases = [
         ("u", 5, resize(6, Change::Up(2))),

@@ -98,6 +98,7 @@ fn at_real_pace(clones: u32) -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_snapshot_is_the_first_step_and_nothing_advises_against_the_release() {
     let bench = cluster(1, "snapshot.time = '4m'");
     detach_base(&bench).await;
@@ -180,6 +181,7 @@ async fn nobody_is_asked_for_a_droplet_that_the_canary_provides() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_its_reason() {
     let bench = at_real_pace(1);
     bench.world.with(|world| world.add_built_image("bad", Flaw::Errors));
@@ -196,6 +198,7 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
     let bench = at_real_pace(1);
     bench.world.with(|world| world.add_built_image("good", Flaw::None));
@@ -216,6 +219,7 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_events_have_the_start_and_the_end_of_what_others_do() {
     let bench = cluster(1, "");
     let mut page = Watcher::open(&bench, "e").await;

@@ -60,6 +60,7 @@ fn some_replacements_cannot_be_confirmed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
     for (key, percent, warning) in [
         ("b", 62.0, "Responses may get slow"),
@@ -90,6 +91,7 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_dialog_for_all_droplets_warns_of_the_load_that_each_reboot_leaves() {
     for (percent, has_warning) in [(62.0, true), (55.0, false)] {
         let mut screen = screen(Fixture::new(3), percent);

@@ -77,6 +77,7 @@ fn update(site: &Site, name: &str, run_time: Duration, start_time: Duration) -> 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_series_of_reboots_shows_its_machine_its_droplet_and_its_progress() {
     let site = site().await;
     let mut controller = site.controller().with_host("ci-7".into());
@@ -108,6 +109,7 @@ async fn a_series_of_reboots_shows_its_machine_its_droplet_and_its_progress() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn work_that_waits_without_the_lock_is_shown_too() {
     let site = site().await;
     let clone = id_of(&site, "web001");

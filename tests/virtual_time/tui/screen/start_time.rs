@@ -121,6 +121,7 @@ async fn during_check_of_attach() -> (Bench, Terminal) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_quitting() {
     let (_bench, mut terminal) = during_check_of_attach().await;
     assert!(terminal.cluster().is_operating());
@@ -145,6 +146,7 @@ async fn during_the_check_of_an_attach_a_change_starts_now_and_nothing_holds_up_
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_waiting_addition_starts_before_a_later_reboot() {
     let bench = locked();
     let mut terminal = Terminal::open(&bench).await;
@@ -186,6 +188,7 @@ async fn a_detach_names_the_addition_that_it_overtakes() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_running_reboot_is_not_called_unfinished() {
     let bench = cluster(2, "");
     let mut terminal = Terminal::open(&bench).await;
@@ -232,6 +235,7 @@ async fn a_waiting_release_is_withdrawn_with_its_own_key() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_list_and_the_palette_retire_the_base_droplet_by_default() {
     let bench = cluster(1, "");
     let mut terminal = Terminal::open(&bench).await;
@@ -389,6 +393,7 @@ async fn a_change_that_loses_the_lock_waits_and_is_not_called_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_change_behind_an_addition_counts_on_the_new_droplets() {
     for (machine, has_target) in [(Machine::This, true), (Machine::Other, false)] {
         during(&busy_cluster(has_target).await, Change::Up(3), machine, |terminal| {
@@ -427,6 +432,7 @@ async fn a_release_behind_a_reboot_replaces_that_clone_and_starts_its_snapshot_n
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_only_follows_an_addition_that_the_minimum_needs() {
     let cases = [
         (3, "This starts before the change that is waiting: add 2 droplets.", ["detach", "up"]),
@@ -458,6 +464,7 @@ async fn with_waiting_reboot() -> (Bench, Terminal) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn detaches_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.keys("jjD").await;
@@ -509,6 +516,7 @@ async fn after_killed_reboot() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_only_follows_a_recovery_that_the_minimum_needs() {
     for (min, text, first) in [(2, "Starts now.", "detach"), (3, "minimum", "recover")] {
         let mut bench = after_killed_reboot().await;
@@ -526,6 +534,7 @@ async fn a_detach_only_follows_a_recovery_that_the_minimum_needs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_passes_a_change_that_waits_for_its_recovery_and_leaves_it_waiting() {
     let bench = after_killed_reboot().await;
     bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));

@@ -225,6 +225,7 @@ async fn clones_that_are_confirmed_late_are_one_row() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_removal_is_one_row() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Down(Selection::Count(1)), MINUTE * 3).await;
@@ -241,6 +242,7 @@ async fn a_removal_is_one_row() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_removal_changes_its_verb_when_a_recovery_has_finished_it() {
     let machines = Machines::start(cluster(3, "")).await;
     let (report, started) = watch_for(Phase::Drain);
@@ -260,6 +262,7 @@ async fn a_removal_changes_its_verb_when_a_recovery_has_finished_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_end_of_a_problem_is_a_detail_of_the_removal_that_has_ended_it() {
     let machines = Machines::start(cluster(3, "")).await;
     machines.bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
@@ -273,6 +276,7 @@ async fn the_end_of_a_problem_is_a_detail_of_the_removal_that_has_ended_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_the_ledger_reads_the_work_records_of_scalings() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Up(1), MINUTE * 4).await;
@@ -377,6 +381,7 @@ async fn an_addition_whose_clone_is_deleted_again_has_failed_on_every_machine() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_that_a_recovery_finishes_has_not_failed() {
     let machines = Machines::start(cluster(2, "")).await;
     let (report, started) = watch_for(Phase::Boot);
@@ -391,6 +396,7 @@ async fn an_addition_that_a_recovery_finishes_has_not_failed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn every_machine_says_who_has_paused_or_limited_autoscaling() {
     let machines = Machines::start(cluster(2, "")).await;
     let at = Timestamp::from_second(EPOCH).unwrap() + MINUTE / 2;
@@ -442,6 +448,7 @@ async fn the_end_of_a_pause_that_does_not_exist_leaves_no_record() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn taking_a_droplet_out_and_putting_it_back_are_one_row_each() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Detach(machines.id("web001")), MINUTE).await;
@@ -453,6 +460,7 @@ async fn taking_a_droplet_out_and_putting_it_back_are_one_row_each() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_reboot_has_its_row_everywhere_and_has_the_time_of_its_start() {
     let machines = Machines::start(cluster(2, "")).await;
     machines.run(Change::Reboot(machines.id("web001"), RebootMethod::Graceful), MINUTE * 4).await;
@@ -474,6 +482,7 @@ async fn a_reboot_has_its_row_everywhere_and_has_the_time_of_its_start() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failed_command_is_one_row_and_its_process_adds_the_reason() {
     let machines = Machines::start(cluster(2, "")).await;
     let run = Arc::new(|_| async { false }.boxed());
@@ -546,6 +555,7 @@ async fn a_record_that_cannot_be_written_hardly_delays_a_detach_and_hides_nothin
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_problem_of_one_removal_is_not_blamed_on_the_next() {
     let machines = Machines::start(cluster(3, "")).await;
     let stuck = machines.id("web003");
@@ -587,6 +597,7 @@ async fn an_old_detach_does_not_hide_a_later_one_without_a_record() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_untouched_list_keeps_the_newest_row_in_view() {
     let machines = Machines::start(cluster(2, "")).await;
     let id = machines.id("web001");
@@ -632,6 +643,7 @@ async fn history_credits_no_step_of_a_release_to_digitalocean() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn every_machine_says_who_has_put_back_what_an_interruption_left_out() {
     let machines = Machines::start(cluster(2, "")).await;
     let (report, started) = watch_for(Phase::Drain);

@@ -187,6 +187,7 @@ fn the_key_of_the_overview_returns_to_the_present() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
     let busy = || Fixture::new(6).max(30).findings();
     let overloaded = |fixture| super::headline::with_targets(fixture, &[(100.0, 100.0); 2]);

@@ -138,6 +138,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn shell_lines_and_prose_tick_and_confirm_no_box(
         line in any_line(),
         pauses_ms in any_pace(),
@@ -193,7 +194,7 @@ fn with_boxes(prepare: fn(&mut Screen)) -> Session {
 #[test]
 fn text_that_ticks_a_box_does_not_confirm_its_dialog() {
     let typings: Vec<_> = pairs(TICKING_TEXTS, [0, 60, 150, 300]).collect();
-    for ((prepare, keys), (text, pause_ms)) in sample(13, pairs(BOX_DIALOGS, typings)) {
+    for ((prepare, keys), (text, pause_ms)) in sample(31, pairs(BOX_DIALOGS, typings)) {
         let mut session = with_boxes(prepare);
         session.type_keys(keys, 100).send("", 2000).screen.expect("› [");
         assert_eq!(session.type_keys(text, pause_ms).changes(), [], "{keys:?} {text:?} {pause_ms}");
@@ -317,6 +318,7 @@ fn a_change_starts_although_the_keys_go_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn y_with_enter_confirms_once() {
     let cases = pairs(["d", "a", ":pause 2h\r", ":scale 2\r"], ["y\r", "y\n", "y\r\n", "y\ry\r"]);
     for (keys, answer) in cases {

@@ -260,6 +260,7 @@ fn the_maximum_says_that_it_counts_droplets_which_do_not_serve() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_note_never_covers_the_title_of_its_panel() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
     for width in 60..130 {

@@ -339,6 +339,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/run runs it"]
     async fn the_default_demo_has_an_incident_with_lanes_and_log_lines() {
         // The demo can open in any second between two samples.
         for second in 0..3 {

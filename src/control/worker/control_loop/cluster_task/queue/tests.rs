@@ -271,6 +271,7 @@ impl World {
 /// Two sequences of events that lead to the same state behave alike from then on, so the test
 /// explores each state only once.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_laws_of_the_queue_hold_for_every_sequence_of_six_events() {
     let start = World {
         queue: Queue::default(),
