@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Prints the CPU seconds that it takes to read a million lines of an access log.
+# Prints the CPU seconds that it takes to read a million lines of an access log, and for nginx's format how many times as fast as
+# GoAccess that is. Name several programs to compare builds or versions:
 #
-#     benches/logs.sh PROGRAM [EARLIER_PROGRAM]
+#     benches/logs.sh target/release/dropscale target/dist/dropscale
 #
 # Needs Linux, and GoAccess for the comparison. A stand-in for ssh runs the droplet's script on this machine.
 # `logs` has a limit, so it reads a part of the lines, and its time is scaled. LOG_LINES makes a run shorter.
@@ -37,21 +38,38 @@ generate() {
   }'
 }
 
-# Runs a command that reads $2 lines, and prints its time as row $1.
-measure() {
-  local name=$1 count=$2 TIMEFORMAT='%U %S'
-  shift 2
+# Runs a command that reads $1 lines, and prints its time for a million.
+time_s() {
+  local count=$1 TIMEFORMAT='%U %S'
+  shift
   if ! { time env -i HOME="$folder" PATH="$folder:$PATH" "$@" > "$folder/output" 2>&1; } 2> "$folder/time"; then
     tail "$folder/output" >&2
     exit 1
   fi
-  awk -v name="$name" -v count="$count" '{ printf "%6.1f  %s\n", ($1 + $2) * 1e6 / count, name }' "$folder/time"
+  awk -v count="$count" '{ print ($1 + $2) * 1e6 / count }' "$folder/time"
 }
+
+# Runs a command that reads $3 lines of format $2, and prints its row with the name $1.
+measure() {
+  local name=$1 format=$2 seconds
+  seconds=$(time_s "${@:3}")
+  awk -v name="$name" -v format="$format" -v seconds="$seconds" -v goaccess_s="$goaccess_s" 'BEGIN {
+    ratio = format == "nginx" && seconds > 0 ? sprintf("%.1fx", goaccess_s / seconds) : ""
+    printf "%6.1f  %6s  %s, %s\n", seconds, ratio, name, format
+  }'
+}
+
+part=$((lines / 10))
+log=$folder/nginx/access.log
+mkdir "$folder/nginx"
+generate nginx $part > "$log"
+goaccess_s=$(time_s $part goaccess "$log" --log-format=COMBINED --no-progress -o "$folder/report.json")
+printf '%6.1f  %6s  GoAccess, nginx\n' "$goaccess_s" ''
 
 for format in nginx haproxy traefik; do
   generate $format "$lines" > "$folder/trace.log"
   for program; do
-    measure "backtest of $format, $("$program" --version)" "$lines" "$program" backtest --trace "$folder/trace.log"
+    measure "$program backtest" $format "$lines" "$program" backtest --trace "$folder/trace.log"
   done
 done
 
@@ -64,18 +82,14 @@ printf '#!/bin/sh\ncase $* in *--system*) echo readable ;; esac\n' > "$folder/jo
 chmod +x "$folder/ssh" "$folder/journalctl"
 mapfile -t cloud < <(grep -oE '[A-Z_]+=[^ ]+' "$folder/simulator" | tr -d "'")
 
-part=$((lines / 10))
-log=$folder/nginx/access.log
-mkdir "$folder/nginx"
-for format in traefik nginx; do
-  generate $format $part > "$log"
-  measure "logs --summary of $format" $part "${cloud[@]}" DROPSCALE_LOG_ROOT="$folder" "$1" logs --summary --on web-base
-  if ! grep -q "\"requests\": $part," "$folder/output"; then
-    echo "the summary has not counted $part requests" >&2
-    exit 1
-  fi
-done
 for program; do
-  measure "logs, $("$program" --version)" $part "${cloud[@]}" "$program" logs --on web-base --file "$log"
+  for format in traefik nginx; do
+    generate $format $part > "$log"
+    measure "$program logs --summary" $format $part "${cloud[@]}" DROPSCALE_LOG_ROOT="$folder" "$program" logs --summary --on web-base
+    if ! grep -q "\"requests\": $part," "$folder/output"; then
+      echo "the summary has not counted $part requests" >&2
+      exit 1
+    fi
+  done
+  measure "$program logs" nginx $part "${cloud[@]}" "$program" logs --on web-base --file "$log"
 done
-measure GoAccess $part goaccess "$log" --log-format=COMBINED --no-progress -o "$folder/report.json"
