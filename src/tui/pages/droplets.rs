@@ -90,7 +90,7 @@ impl DropletList {
             let [reboot, palette] = [KeyAction::Operate(KeyOperation::Reboot), KeyAction::Palette]
                 .map(|action| context.first_key(KeyContext::Page, action));
             effects.push(Effect::info(format!(
-                "Move down to mark more. Then {reboot} reboots them, and {palette}run runs a command"
+                "Move down to mark more. Then {reboot} reboots, and {palette}run runs a command"
             )));
         }
         effects
