@@ -52,8 +52,9 @@ fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
 }
 
-/// Fails if stopping this droplet could interrupt a job. Without `clone.drain`, a removal that a
-/// person has requested goes ahead anyway, but the undoing of an addition does not.
+/// Fails if stopping this droplet could interrupt a job. Without `clone.drain`, nothing can tell
+/// whether it has one. A removal that a person has requested then goes ahead anyway, but a failed
+/// addition does not remove its clone.
 pub async fn require_idle(
     work: &DropletWork<'_>,
     clone: &TaggedClone,

@@ -1,7 +1,7 @@
 //! The options of a running operation. Each kind chooses its own, so that the shared steps need not
 //! know who calls them.
 
-/// Selects an operation's checks, reads and backoff.
+/// How an operation runs: what can refuse it, how it reads the cluster, and whose failures delay it.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions {
     /// True if a person has confirmed the operation. Then the cooldown, a pause and a backoff do

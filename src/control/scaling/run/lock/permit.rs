@@ -89,7 +89,7 @@ impl<'a> Permit<'a> {
         self.cloud.delete_snapshot(id)
     }
 
-    /// Takes several requests under one permit, because it must not stop halfway.
+    /// Sends several requests with this one permit, because the firewalls must not stay half changed.
     pub fn extend_firewalls(
         self,
         extension: &'a FirewallExtension,

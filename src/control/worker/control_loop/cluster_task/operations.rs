@@ -492,8 +492,8 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true if a scaling or a recovery has fully succeeded. Only such a success triggers a
-/// retry of the droplets whose recovery has failed, so a failed retry does not trigger another.
+/// Returns true if a scaling or a recovery has fully succeeded. Recoveries that have failed earlier
+/// are then tried again. Because that takes a success, failing retries cannot form a loop.
 fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind, Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)

@@ -20,7 +20,7 @@ enum Event {
     Refresh {
         needs_recovery: bool,
     },
-    /// A refresh shows that the changes need clones.
+    /// A refresh shows that the waiting changes cannot start before new clones serve.
     AwaitClones,
     /// The running operation locks the cluster and succeeds.
     Succeed,
