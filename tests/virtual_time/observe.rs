@@ -117,6 +117,7 @@ async fn readings_do_not_depend_on_the_fetched_history() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn history_is_fetched_only_once() {
     let stage = Stage::new();
     let mut observer = stage.observer(DAYS / 2);

@@ -84,6 +84,7 @@ fn an_earlier_month_comes_from_its_invoice() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn looking_again_and_again_leaves_requests_for_a_login() {
     let clock = ManualClock::starting_at(Timestamp::now().as_second());
     let site = account(clock.clone());

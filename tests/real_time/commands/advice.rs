@@ -51,6 +51,7 @@ fn start_trial(api: &Api, name: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn advice_selects_its_droplet() {
     let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();

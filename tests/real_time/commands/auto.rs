@@ -103,6 +103,7 @@ fn a_pause_from_the_command_line_is_in_the_history() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_pause_stops_autoscaling_but_not_manual_commands_until_it_ends() {
     let cloud = Api::new(1, 0.9);
     let (code, document, err) = quick(&cloud, &["pause", "2h"]);

@@ -57,6 +57,7 @@ fn a_stalled_database_is_named_and_gets_one_trial() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_backtest_counts_the_overload_of_the_busiest_droplet() {
     let text = r#"
         description = "a job on the base droplet"
@@ -98,6 +99,7 @@ fn status_doctor_and_ssh_name_the_droplet_that_only_answers_errors() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_learned_limit_counts_in_status_plans_and_backtests() {
     let site = site(scenario(2, 0.4), 60, |_, _| {});
     let backtest = || site.run("backtest --targets 60 --capacity 100 -o json", 0).document;

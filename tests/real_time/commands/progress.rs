@@ -165,6 +165,7 @@ fn an_interrupted_init_says_how_to_go_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_failure_and_an_interruption_show_how_far_each_droplet_has_come() {
     let slow = || {
         let site = Site::unconfigured(booting_for_ever(1));

@@ -60,6 +60,7 @@ fn assert_reports_api_errors(mut waiting: Waiting, api: &Api) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
     let ((api, clock), home) = (Api::with_slow_creation(1, 0.25), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");

@@ -65,6 +65,7 @@ fn a_terminal_recommends_the_retirement() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_base_droplet_that_cannot_leave_is_named_last() {
     let site = Site::with_built_image(1, "max = 2");
     site.run("deploy built --extra --retire-base=false --yes", 0);
@@ -108,6 +109,7 @@ fn a_rollback_fails_while_the_base_droplet_has_to_serve_the_bad_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rollback_fails_while_a_protected_clone_serves_the_bad_version() {
     let site = Site::with_built_image(0, "");
     site.run("deploy built --yes", 0);
@@ -116,6 +118,7 @@ fn a_rollback_fails_while_a_protected_clone_serves_the_bad_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn yes_does_not_let_a_resize_bring_back_the_version_of_the_base_droplet() {
     let site = Site::with_built_image(0, "");
     site.run("deploy --size s-4vcpu-8gb --dry-run --yes", 0);
@@ -161,6 +164,7 @@ fn a_terminal_offers_a_rollback_one_more_droplet_if_that_saves_a_round() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_plan_of_a_rollback_says_that_it_has_inherited_extra() {
     const WARNING: &str = "the last release had --extra";
 
@@ -171,6 +175,7 @@ fn the_plan_of_a_rollback_says_that_it_has_inherited_extra() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_new_snapshot_of_the_retired_base_droplet_needs_a_person() {
     let site = Site::with_built_image(0, "");
     site.run("deploy built --yes", 0);

@@ -144,6 +144,7 @@ fn a_token_that_is_revoked_during_or_after_the_snapshot_does_not_lead_to_a_secon
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
     let site = Site::with_snapshot_time(0);
     site.api.world.with(|world| {

@@ -286,6 +286,7 @@ fn outages() -> Scenario {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn server_errors_and_a_failed_pool_lead_the_page_and_mark_their_rows() {
     let mut visit = Visit::start(outages(), (80, 24));
     visit.expect("are server errors").await;

@@ -26,6 +26,7 @@ async fn an_errored_load_balancer_is_reported_once_and_holds_removals() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_suspected_outage_is_reported_until_the_traffic_returns() {
     let site = Site::new("", FORECAST);
     let outage = async {

@@ -47,6 +47,7 @@ async fn a_series_stops_at_the_first_droplet_that_it_breaks() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_a_steady_clone_replaces_another() {
     for (up, droplets) in [(0.6, 4), (1.0, 3)] {
         let flaw =

@@ -116,6 +116,7 @@ fn fail_in_second_batch(bench: &Bench) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_base_droplet_returns_before_any_old_clone_leaves() {
     let bench = cluster_with_detached_base().await;
     let said = bench.deploy("a --fresh --retire-base").await.succeeds().said;
@@ -145,6 +146,7 @@ async fn a_base_droplet_that_has_returned_leaves_with_its_version() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_during_the_release_takes_the_base_droplet_out_even_at_the_maximum() {
     let mut bench = cluster_with_detached_base().await;
     bench.start("a --fresh --retire-base").await;

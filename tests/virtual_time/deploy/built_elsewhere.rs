@@ -30,6 +30,7 @@ async fn the_plan_names_both_versions_and_nothing_advises_such_a_release() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_correction_of_the_base_droplet_is_expected_until_the_next_build() {
     let bench = cluster(0, "");
     bench.deploy("built --yes").await.succeeds();

@@ -76,6 +76,7 @@ pub fn watch(bench: &Bench) -> Arc<(AtomicUsize, AtomicUsize)> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_works_replaces_all_clones() {
     let bench = cluster(2, "");
     let (deploy, new) = release(&bench, Flaw::None).await;
@@ -93,6 +94,7 @@ async fn a_version_that_works_replaces_all_clones() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_does_not_work_is_removed_again() {
     for flaw in [Flaw::Dead, Flaw::Errors] {
         let bench = cluster(2, "");
@@ -130,6 +132,7 @@ async fn a_release_can_be_taken_back_long_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_version_before_is_used_if_the_snapshot_of_the_last_one_was_deleted() {
     let bench = cluster(2, "");
     let (deploy, new) = release(&bench, Flaw::None).await;

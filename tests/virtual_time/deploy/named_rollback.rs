@@ -148,6 +148,7 @@ async fn of_a_renewal_or_a_resize_only_that_change_is_rolled_back() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_shared_name_means_the_newest_snapshot_as_it_does_for_deploy() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();

@@ -40,6 +40,7 @@ async fn a_rollback_that_has_no_other_way_exceeds_the_limit_by_one_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_limit_is_never_exceeded_for_speed() {
     let mut bench = cluster_at_limit(2).await;
     bench.configure().min = 1;
@@ -61,6 +62,7 @@ async fn only_a_rollback_within_the_limit_has_the_exception() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_that_the_limit_blocks_later_goes_on_with_extra() {
     let mut bench = cluster_at_limit(1).await;
     let limit = bench.configure().max_monthly_cost.take();

@@ -62,6 +62,7 @@ async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_reti
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_advice_puts_a_clone_of_a_rolled_back_version_into_service() {
     let mut bench = cluster(3, "");
     bench.configure().max = 6;
@@ -142,6 +143,7 @@ async fn a_failed_renewal_rejects_no_version() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rejected_version_is_neither_the_way_back_nor_a_substitute() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();

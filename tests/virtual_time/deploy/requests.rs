@@ -160,6 +160,7 @@ async fn below_the_minimum_it_adds_first() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn in_a_pause_it_waits_and_says_so() {
     let (bench, started) = (cluster(1, ""), Instant::now());
     bench.tag_base(&format!("dropscale:pause:web:{}", EPOCH + 1800));

@@ -221,6 +221,7 @@ async fn small_clusters_take_few_rounds_and_the_plan_says_what_would_be_faster()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_errors_far_beyond_the_share_of_the_canary_may_have_another_cause() {
     for (errors_of_others, is_doubted) in [(0.0, false), (0.8, true)] {
         let mut bench = cluster(3, "");

@@ -100,6 +100,7 @@ fn the_errors_of_a_quiet_site_add_up() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn errors_that_have_passed_are_named_until_the_next_release() {
     let bench = cluster(1, "");
     let failing_samples = AtomicU32::new(0);
@@ -246,6 +247,7 @@ async fn many_errors_fail_even_if_it_was_as_bad_before_unless_they_are_halved() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fails() {
     let bench = cluster(2, "");
     answer(&bench, 100.0, |_, world| (world.now_ms() / 10_000 % 7) as f64 / 10.0);

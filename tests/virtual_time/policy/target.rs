@@ -218,6 +218,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn more_load_never_needs_fewer_droplets(steps in any_steps(), factor in 1.0..3.0_f64) {
         let policy = Policy { max: 1000, targets: BTreeMap::from([(Metric::Load, 60.0)]), ..policy() };
         let desired = |steps: &[(f64, f64)]| decide_with(&with_history(history(Metric::Load, steps)), &policy).desired;
@@ -226,6 +227,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn a_single_run_decides_like_a_long_one(steps in any_steps()) {
         let long = cluster(&steps);
         let recent = steps.len().saturating_sub(LOOKBACK_STEPS as usize);

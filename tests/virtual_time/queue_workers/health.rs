@@ -16,6 +16,7 @@ fn replacing() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_keeps_failing_is_replaced() {
     let bench = replacing();
     bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));

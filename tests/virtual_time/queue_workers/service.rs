@@ -123,6 +123,7 @@ async fn a_removal_does_not_rely_on_an_earlier_result_of_a_slow_check() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_removal_of_a_worker_is_one_operation() {
     let bench = workers(1, BACKLOG);
     bench.set_backlog("0");

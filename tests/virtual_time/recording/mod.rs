@@ -137,6 +137,7 @@ fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_oldest_hours_make_room_and_a_full_or_missing_disk_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let size =

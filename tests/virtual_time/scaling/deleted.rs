@@ -46,6 +46,7 @@ async fn a_deleted_clone_fails_within_two_minutes_and_the_others_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_only_seems_deleted_stays_whenever_that_starts() {
     for start_s in [30, 100, 140, 160] {
         let bench = slow_to_start();
@@ -85,6 +86,7 @@ async fn watching_many_clones_takes_no_more_requests_than_watching_a_few() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_deleted_canary_says_nothing_about_its_version() {
     let bench = slow_to_start();
     let delete = async {

@@ -212,6 +212,7 @@ async fn check_all_or_none(bench: &Bench, context: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_kill_at_each_request_ends_with_all_firewalls_or_none() {
     for (number, is_done) in pairs(requests_of_extension().await, [false, true]) {
         let bench = with_three_firewalls();

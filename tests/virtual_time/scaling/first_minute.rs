@@ -59,6 +59,7 @@ fn text(operation: &OperationState) -> String {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_serves_soon_after_a_fault_has_passed() {
     let late_key = |time| FirstMinute { key_after: seconds(time), ..FirstMinute::default() };
     let cloud_init = FirstMinute { cloud_init: seconds(280), ..outage(100..219) };

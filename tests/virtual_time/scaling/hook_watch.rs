@@ -120,6 +120,7 @@ async fn a_program_that_does_not_exist_is_reported_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn unchecked_clones_send_one_alert_that_ends_when_they_pass() {
     let (site, hook) = site_with(TYPO, "");
     tag(&site, "web001", UNCHECKED_TAG);
@@ -183,6 +184,7 @@ async fn the_alert_of_a_service_that_only_advises_ends_with_the_mark() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failing_clone_that_has_to_stay_is_reported() {
     for (settings, is_protected) in [("min = 3", false), ("mode = 'up-only'", false), ("", true)] {
         let (site, _) = site_with(WEB002_IS_BROKEN, settings);

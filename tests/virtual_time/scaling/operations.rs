@@ -146,6 +146,7 @@ async fn a_droplet_that_disappears_while_booting_is_a_failure() {
 
 /// Some accounts wait for minutes until the API can find a new droplet.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_new_droplet_that_cannot_be_found_for_minutes_is_not_forgotten() {
     for (lag, is_in_time) in [("4m", true), ("8m", false), ("15m", false)] {
         let bench =

@@ -208,6 +208,7 @@ async fn a_worker_that_could_not_be_prepared_drains_first() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_cannot_be_prepared_is_rejected() {
     let mut bench = cluster(2, "");
     let runs = preparing(&mut bench, MINUTE * 2);

@@ -121,6 +121,7 @@ async fn at_any_moment_the_answer_is_true() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_the_named_clone_stays_also_before_its_turn() {
     for (kept, phase) in pairs(["web001", "web002"], [Phase::Mark, Phase::Drain]) {
         let bench = Bench::new(&format!("{BY_ID}\ncluster = {{ clones = 2 }}"));

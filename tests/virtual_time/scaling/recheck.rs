@@ -71,6 +71,7 @@ async fn a_droplet_that_fails_the_hook_after_its_update_stays_outside() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_fails_the_hook_after_its_reboot_stays_outside() {
     let mut bench = site().await;
     bench.check_with(|world, droplet| world.balancers()[0].members.contains_key(&droplet.id.0));

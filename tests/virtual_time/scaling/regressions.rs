@@ -127,6 +127,7 @@ async fn a_clone_is_protected_by_a_tag_in_any_spelling() {
 /// Samples of the health check are minutes old. A clone that is healthy by now must not be removed
 /// because of an old one.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_passes_its_health_check_late_stays() {
     for offset_s in (0..120).step_by(20) {
         let mut bench = Bench::new(
@@ -345,6 +346,7 @@ async fn a_clone_that_appears_after_minutes_does_not_disappear_in_a_late_respons
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
     let by_tag =
         "load_balancer = { tag = \"web\", healthy_after = \"3s\" }\ncluster = { clones = 2 }";

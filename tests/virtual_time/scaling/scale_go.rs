@@ -176,6 +176,7 @@ async fn fault_34_a_clone_is_like_the_base_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_has_just_joined_is_not_reported_as_unhealthy() {
     let bench = Bench::new(FAST);
     let mut observer = observer(&bench, &[Metric::Load]);

@@ -387,6 +387,7 @@ async fn an_interrupted_operation_keeps_its_lock_until_all_its_clones_are_visibl
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn at_most_ten_clones_are_created_at_the_same_time() {
     for (time, expected) in [("30s", 15), ("20m", 10)] {
         let settings = "cluster = { clones = 0 }\nload_balancer = { tag = \"web\" }";

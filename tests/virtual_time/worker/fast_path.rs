@@ -201,6 +201,7 @@ async fn one_runaway_droplet_is_no_reason() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
     let stage = steady(55, "max = 20\nfast_path = true", Reach::None).await;
     assert!(stage.cluster().findings().iter().any(|finding| {

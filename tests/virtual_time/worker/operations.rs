@@ -19,6 +19,7 @@ use super::{
 use crate::support::driving;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_second_command_is_refused_while_an_operation_runs() {
     let mut stage = Stage::new(false);
     stage.until("refreshed", |c| c.observation().is_some()).await;
@@ -114,6 +115,7 @@ async fn a_command_runs_although_another_controller_finishes_the_unfinished_oper
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
     for crashes_at in ["POST", "GET"] {
         let mut next = Stage::new(false).interrupted_by(cluster(false)).await;

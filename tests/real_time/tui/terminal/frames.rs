@@ -139,6 +139,7 @@ fn spans(frame: &str) -> Vec<(usize, usize, usize)> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn any_size_is_drawn() {
     let (mut pty, _journal) = start(Role::Restless);
     let widths = [1, 2, 59, 60, 80, 110, 300];

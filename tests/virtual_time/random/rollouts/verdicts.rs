@@ -33,6 +33,7 @@ fn a_detached_base_droplet_makes_no_version_slow() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_does_not_wait_for_room_beside_its_idle_base_droplet() {
     let mut shift = Shift::new(2, 42.0, 4, Task::Update);
     shift.ramps.push(Ramp { at_minute: 7, minutes: 0, add: shift.rate() * 0.15 });
@@ -142,6 +143,7 @@ fn an_old_clone_that_fails_its_check_hides_no_version_that_hangs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
     let outcome = passes(&Shift::new(5, 45.0, 8, Task::CostlyRelease));
     assert!(outcome.says("was rejected") && minutes(&outcome) < 14, "{outcome}");

@@ -65,6 +65,7 @@ fn the_estimate_from_the_cpu_is_a_little_below_the_truth() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn falling_traffic_does_not_lower_the_estimate() {
     let day = Day { minutes: 16, ..steady(75.0) }.with_ramp(3, 4, -210.0);
     for moment in moments(&day, false).0.iter().step_by(2) {

@@ -277,6 +277,7 @@ fn traffic_between_the_marks_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_learned_limit_moves_the_marks_and_warns_of_a_removal() {
     let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 2) };
     let end = end_without_scaling(&day);
@@ -378,6 +379,7 @@ fn traffic_beyond_the_capacity_is_warm() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_wait_names_its_end() {
     let day = Day { min: 2, ..Day::new(1, 30.0, 8) };
     let (moments, _) = moments(&day, true);
@@ -403,6 +405,7 @@ fn what_autoscaling_would_do_is_no_event() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     let day = Day::new(6, 72.0, 2);
     let end = end_without_scaling(&day);

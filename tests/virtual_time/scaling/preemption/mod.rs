@@ -247,6 +247,7 @@ async fn the_recovery_of_the_clones_steps_aside_too() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_single_round_of_autoscaling_still_finishes_its_clones_and_reports_them() {
     for moment in [WHILE_CREATED, WHILE_CHECKED] {
         let bench = rush(BY_ID).await;

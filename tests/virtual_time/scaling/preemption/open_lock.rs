@@ -263,6 +263,7 @@ async fn an_addition_steps_aside_when_the_wait_ends_and_is_finished_afterwards()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_is_out_for_a_command_gets_no_substitute() {
     let mut bench = calm("").await;
     let mut colleague = bench.controller_of(COLLEAGUE);

@@ -129,6 +129,7 @@ pub fn assert_failed(operation: &OperationState, part: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_leaves_reboots_and_comes_back_healthy() {
     let by_tag = "load_balancer.tag = 'web'";
     let cases = [

@@ -145,6 +145,7 @@ async fn a_clone_is_only_removed_by_name_once_its_reboot_is_finished() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_droplet_that_4f3f7fc_has_found_off_is_still_put_back() {
     let bench = cluster(1, "");
     let before = bench.droplets();

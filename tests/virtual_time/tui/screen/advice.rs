@@ -23,6 +23,7 @@ fn a_message_about_another_cluster_names_that_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn no_page_or_dialog_suggests_a_command_without_its_cluster() {
     let mut state = Fixture::new(4).findings().build();
     state.clusters.push(two_clusters().clusters.remove(1));

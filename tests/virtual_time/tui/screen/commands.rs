@@ -190,6 +190,7 @@ fn advice_names_what_works_here() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version() {
     let mut screen = Screen::new(Fixture::new(3));
     let version = |image| Version { image, size: "s-1vcpu-2gb".to_owned() };
@@ -298,6 +299,7 @@ fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_snapshot_is_only_denied_after_the_list_was_read_again() {
     let refresh = Task::Send(Command::Refresh { cluster: 0 });
     for (built, answer) in [("v3", "asks first"), ("other", "There is no snapshot \"v3\"")] {

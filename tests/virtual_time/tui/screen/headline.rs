@@ -194,6 +194,7 @@ fn the_outage_of_another_cluster_is_in_the_header() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_tab_shows_the_steps_and_what_is_waiting() {
     for keys in ["", "p", "T", "e", "R", "w", "c", "f", "o"] {
         let mut screen = small(Fixture::new(3).scaling_up());

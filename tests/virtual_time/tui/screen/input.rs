@@ -78,6 +78,7 @@ fn a_text_field_takes_a_thousand_characters_and_says_when_it_leaves_one_out() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn commands_are_found_by_their_words_and_do_what_their_keys_do() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(":add dro");

@@ -61,6 +61,7 @@ fn wide(fixture: Fixture) -> Screen {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_footer_calls_a_key_by_its_name() {
     let names = named_keys();
     for keys in ["", "j", "f", "c", "p", "T", "e", "R", "w", "o", "u", "j\r"] {
@@ -123,6 +124,7 @@ fn the_palette_calls_every_key_by_its_name() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_title_of_a_dialog_starts_with_the_name_of_its_key() {
     let names = named_keys();
     for key in ["u", "d", "D", "A", "P", "b", "C", "a", "L", "N", "s", "x", "?", ":"] {

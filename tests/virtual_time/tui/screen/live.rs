@@ -409,6 +409,7 @@ fn the_usual_keys_work_on_the_selected_droplet() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn in_a_large_cluster_the_selected_the_odd_and_the_visible_droplets_are_read() {
     let mut screen = page(300, incident);
     screen.keys("G");

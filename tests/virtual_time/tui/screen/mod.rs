@@ -307,6 +307,7 @@ fn arrow_keys_do_not_read_as_words_in_ascii() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn ascii_mode_uses_only_ascii() {
     for keys in VIEWS {
         let options = Options { ascii: true, ..fixtures::options() };
@@ -432,6 +433,7 @@ fn the_overview_looks_as_expected() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn pages_and_overlays_look_as_expected() {
     let cases = [
         ("chart", "c", (120, 36)),

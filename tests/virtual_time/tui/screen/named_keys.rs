@@ -497,6 +497,7 @@ fn why_only_asks_for_a_selection_if_the_key_needs_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn l_is_only_advised_if_the_load_balancer_takes_another_droplet() {
     for (percent, max) in pairs([84.0, 100.0], [9, 10]) {
         let state = with_targets(Fixture::new(max).max(max), &[(percent, 150.0); 8]);
@@ -569,6 +570,7 @@ pub(super) fn first_paragraph(screen: &Screen) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_dialog_only_has_the_id_of_a_droplet_whose_name_is_ambiguous() {
     for (key, is_ambiguous) in pairs(["C", "D", "b", "d"], [false, true]) {
         let mut screen = Screen::new(Fixture::new(4));

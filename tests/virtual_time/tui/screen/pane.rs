@@ -146,6 +146,7 @@ fn what_is_left_for_a_shell_gets_its_line_with_the_flags() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_palette_completes_names_and_only_fills_its_field() {
     let mut screen = release::after_release(dropscale::cluster::ReleaseState::Accepted, "few");
     screen.keys(":deploy web-n");
@@ -165,6 +166,7 @@ fn the_palette_completes_names_and_only_fills_its_field() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_editor_only_opens_where_that_is_safe() {
     let config = "[clusters.web]\ntag = 'a'\nbase_droplet = 'b'\nsnapshot = 'c'\n\
                   clone_prefix = 'web'\nload_balancer = 'lb'";

@@ -557,6 +557,7 @@ fn a_mark_is_no_selection() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_clone_with_the_name_of_a_marked_one_gets_no_command() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("G ");
@@ -636,6 +637,7 @@ fn space_only_marks_on_the_overview_and_a_configured_key_keeps_its_meaning() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn quick_marks_are_no_text_but_the_spaces_of_a_sentence_mark_nothing() {
     let mut session = Session::new(cluster(false), "");
     session.type_keys("j j j b", 150);

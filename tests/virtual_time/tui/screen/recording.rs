@@ -90,6 +90,7 @@ fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
     let mut screen = night_at_the_runaway();
     let mut tasks = screen.keys("p");
@@ -106,6 +107,7 @@ fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_replay_describes_its_moment_and_keeps_the_present_in_sight() {
     let mut screen = night_at_the_runaway();
     screen.keys("p");
@@ -132,6 +134,7 @@ fn a_replay_describes_its_moment_and_keeps_the_present_in_sight() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
     let mut screen = night_at_the_runaway();
     let title = screen
@@ -267,6 +270,7 @@ fn the_overview_keeps_an_incident_folded_after_a_later_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_logs_of_a_moment_say_that_they_lack_a_droplet_which_is_gone() {
     let mut screen = night_at_the_runaway();
     screen.update(|state| {
@@ -333,6 +337,7 @@ fn while_an_incident_lasts_the_key_for_the_logs_opens_the_summary() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_incident_without_a_suspect_gets_no_panel_from_before_its_start() {
     for (start_after_s, has_panel) in [(0, true), (30, false)] {
         let (state, mut past) = recorded_night(3);

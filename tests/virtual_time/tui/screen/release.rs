@@ -152,6 +152,7 @@ pub fn after_release(state: ReleaseState, verdict: &str) -> Screen {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_base_droplet_with_the_untried_update_is_said_to_return_after_the_verdict() {
     let mut screen = after_release(ReleaseState::Trial, "");
     screen.update_observation(|seen| {

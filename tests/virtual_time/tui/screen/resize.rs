@@ -26,6 +26,7 @@ pub fn reboot_of(number: u64) -> Change {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn presses_and_digits_change_the_number_without_a_request() {
     let cases = [
         ("uuu", resize(7, Change::Up(3))),

@@ -166,6 +166,7 @@ async fn the_steps_are_those_of_deploy_and_the_time_left_counts_down() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nobody_is_asked_for_a_droplet_that_the_canary_provides() {
     let mut bench = cluster(1, "");
     let policy = bench.configure();

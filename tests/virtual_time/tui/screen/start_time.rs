@@ -175,6 +175,7 @@ async fn an_addition_starts_after_an_earlier_reboot() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_names_the_addition_that_it_overtakes() {
     let bench = locked();
     let mut terminal = Terminal::open(&bench).await;
@@ -292,6 +293,7 @@ async fn a_deletion_is_one_event() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_is_being_stopped_is_no_longer_tried_or_released() {
     let bench = cluster(1, "");
     bench.world.with(|world| world.add_built_image("broken", Flaw::Errors));
@@ -417,6 +419,7 @@ async fn a_change_behind_a_reboot_still_warns_of_its_own_overload() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_behind_a_reboot_replaces_that_clone_and_starts_its_snapshot_now() {
     for machine in [Machine::This, Machine::Other] {
         let bench = cluster(2, "");
@@ -481,6 +484,7 @@ async fn detaches_go_before_a_waiting_reboot_in_their_order_and_cancel_nothing()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_detach_cancels_the_waiting_reboot_of_its_own_droplet() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.ask_for("detach web003");
@@ -493,6 +497,7 @@ async fn a_detach_cancels_the_waiting_reboot_of_its_own_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_waiting_detach_is_withdrawn_alone() {
     let (_bench, mut terminal) = with_waiting_reboot().await;
     terminal.keys("jDy").await;
@@ -556,6 +561,7 @@ async fn a_detach_passes_a_change_that_waits_for_its_recovery_and_leaves_it_wait
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_headline_shows_a_detach_beside_an_addition_of_the_same_interface() {
     let mut bench = cluster(3, "");
     bench.configure().max = 6;
@@ -576,6 +582,7 @@ async fn the_headline_shows_a_detach_beside_an_addition_of_the_same_interface() 
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_dialog_names_the_holder_of_the_lock_and_not_an_open_check() {
     let (bench, mut terminal) = during_check_of_attach().await;
     let reboot = Change::Reboot(bench.look().await.members[2].droplet.id, RebootMethod::Graceful);
@@ -608,6 +615,7 @@ async fn a_dialog_names_the_open_lock_and_not_the_work_beside_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_price_of_an_addition_includes_the_canary() {
     let mut bench = cluster(2, "");
     bench.configure().max = 9;

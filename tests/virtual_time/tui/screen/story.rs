@@ -583,6 +583,7 @@ async fn a_problem_of_one_removal_is_not_blamed_on_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_old_detach_does_not_hide_a_later_one_without_a_record() {
     let machines = Machines::start(cluster(2, "")).await;
     let id = machines.id("web001");

@@ -47,6 +47,7 @@ fn press(screen: &mut Screen, key: char) -> Vec<Task> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_header_names_the_tab_and_the_keys_of_the_others() {
     for size in [(80, 24), (120, 36), (200, 60)] {
         let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), size);

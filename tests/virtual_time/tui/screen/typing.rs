@@ -397,6 +397,7 @@ fn a_y_that_begins_a_word_or_is_erased_is_not_deliberate() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_y_inside_a_run_of_letters_is_not_deliberate() {
     for text in ["tidy up", "by the way", "tidy\x01", ":scale 2\r\x1btidy up"] {
         assert_eq!(open("j", false).type_keys(text, 500).changes(), [], "{text:?}");
