@@ -212,6 +212,34 @@ fn a_call_to_a_front_page_or_to_an_inner_host_is_no_request() {
     }
 }
 
+#[test]
+fn a_host_is_not_the_site_for_sharing_a_few_paths() {
+    let mut rng = Rng::with_seed(1);
+    let (successes, _) = split_failures(&visits(&mut rng, 100, &["/", "/health", "/graphql"]));
+    for paths in [&["/health"][..], &["/graphql", "/repos", "/users", "/gists", "/orgs"]] {
+        let (_, failures) = split_failures(&visits(&mut rng, 200, paths));
+        let log = log_of(&[(THRUSTER, &successes), (HANDLERS[0], &failures)]);
+        let Summary { total, calls, .. } = summary_of(&log);
+        assert_eq!((total.failed, calls.failures_left_out), (0, 20), "{paths:?}");
+    }
+}
+
+#[test]
+fn an_application_may_log_its_own_failures_with_the_name_of_its_upstream() {
+    let (successes, failures) = split_failures(&shop(1, 100));
+    let failures: Vec<_> = failures.iter().map(|it| Visit { status: 500, ..*it }).collect();
+    let handler = HANDLERS[0].replace("shop.example", "app:3000");
+    expect(&[(THRUSTER, &successes), (&handler, &failures)], "100 requests, 10 failed");
+}
+
+#[test]
+fn of_two_equal_copies_the_one_with_durations_counts() {
+    let uvicorn = r#"%t INFO:     10.0.0.2:5123 - "GET %p HTTP/1.1" %s OK"#;
+    let visits = shop(1, 40);
+    let summary = summary_of(&log_of(&[(uvicorn, &visits), (PINO, &visits)]));
+    assert_eq!((summary.total.requests, summary.droplets[0].p95_ms), (40, Some(12.0)));
+}
+
 /// Returns 60 requests a second for one path.
 fn busy_endpoint(seed: u64) -> Vec<Visit> {
     let visits = visits(&mut Rng::with_seed(seed), 600, &["/graphql"]);
@@ -242,6 +270,11 @@ fn an_application_repeats_its_access_log_with_routes_or_later() {
         expect(&[(&access, &pages), (PINO, &renamed(route))], "100 requests, 10 failed");
     }
     expect(&[(&access, &pages), (PINO, &delayed(&pages, 900))], "100 requests, 10 failed");
+
+    for route in ["/7", "/items/*"] {
+        let total = summary_of(&log_of(&[(&access, &pages), (PINO, &renamed(route))])).total;
+        assert_eq!((total.requests, total.failed), (100, 10), "{route}");
+    }
 
     let of_api: Vec<_> = pages.iter().map(|it| Visit { path: "/api/:id", ..*it }).collect();
     let total = summary_of(&log_of(&[(&access, &pages), (PINO, &of_api)])).total;

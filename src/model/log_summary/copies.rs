@@ -21,6 +21,7 @@ struct Size {
     failures: usize,
     /// Whether the lines may be calls, of which an application can make one for each request.
     may_be_calls: bool,
+    has_durations: bool,
 }
 
 type Sizes = BTreeMap<LineFormat, Size>;
@@ -109,7 +110,8 @@ fn knows_more(format: LineFormat, other: LineFormat, sizes: &Sizes) -> bool {
     if is_most_of(fewer, more) && format.has_target != other.has_target {
         return format.has_target;
     }
-    (own.requests, own.failures) > (others.requests, others.failures)
+    let [own, others] = [own, others].map(|it| (it.requests, it.failures, it.has_durations));
+    own > others
 }
 
 fn count_by_format(droplet: &DropletLog) -> Sizes {
@@ -118,6 +120,7 @@ fn count_by_format(droplet: &DropletLog) -> Sizes {
         let size = sizes.entry(LineFormat::of(record.name(Field::Log), request)).or_default();
         size.requests += 1;
         size.failures += usize::from(request.outcome.is_bad());
+        size.has_durations |= request.duration_ms.is_some();
         size.may_be_calls |= !matches!(request.direction, Direction::Incoming);
     }
     sizes

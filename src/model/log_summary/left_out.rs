@@ -25,7 +25,7 @@ pub enum Fate {
 #[derive(Default)]
 pub struct SiteRoutes {
     routes: BTreeSet<u32>,
-    /// The hosts with which those lines name a route other than the front page, which every site has.
+    /// The hosts with which most of those lines name such a route. Paths that every site has don't count.
     hosts: BTreeSet<u16>,
 }
 
@@ -47,16 +47,20 @@ impl SiteRoutes {
         let served = counted.filter(|it| it.direction == Direction::Incoming && it.has_path);
         let routes = served.filter_map(|request| Some(request.path?.route));
         let routes: BTreeSet<_> = routes.filter(|route| named.contains(route)).collect();
-        let own =
-            doubtful.iter().filter(|(_, it)| routes.contains(&it.route) && !it.is_front_page());
-        Self { hosts: own.map(|(host, _)| *host).collect(), routes }
+
+        let mut lead_of_served = BTreeMap::<u16, isize>::new();
+        for (host, path) in doubtful.iter().filter(|(_, path)| !path.is_on_every_site()) {
+            let vote = if routes.contains(&path.route) { 1 } else { -1 };
+            *lead_of_served.entry(*host).or_default() += vote;
+        }
+        let own = lead_of_served.into_iter().filter(|(_, lead)| *lead >= 0);
+        Self { hosts: own.map(|(host, _)| host).collect(), routes }
     }
 
     fn has(&self, request: RequestFacts) -> bool {
         let Some(path) = request.path else { return false };
-        let may_be_any_site =
-            request.has_whole_url && !self.hosts.contains(&request.host) && path.is_front_page();
-        self.routes.contains(&path.route) && !may_be_any_site
+        let is_other_host = request.has_whole_url && !self.hosts.contains(&request.host);
+        self.routes.contains(&path.route) && !is_other_host
     }
 }
 

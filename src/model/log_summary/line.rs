@@ -99,8 +99,8 @@ impl PathHash {
         hash
     }
 
-    pub(super) fn is_front_page(self) -> bool {
-        self.route == Self::of("/").route
+    pub(super) fn is_on_every_site(self) -> bool {
+        self.kind == PathKind::Health || self.route == Self::of("/").route
     }
 
     /// Returns what all patterns have in common that start like this path.

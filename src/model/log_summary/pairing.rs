@@ -19,6 +19,9 @@ pub(super) const MIN_LINES_IF_ALL_PAIR: usize = 5;
 /// can log the same request in different seconds.
 const MIN_PAIRED_SHARE: f64 = 0.8;
 
+/// The share of an application's lines that must have the path of its access log, if all pair in time and status.
+const MIN_SHARE_WITH_SAME_PATH: f64 = 0.2;
+
 /// How many lines can lose their partner at the start and at the end of what was read.
 const LOST_AT_EDGES: usize = 2;
 
@@ -109,7 +112,10 @@ fn repeats_access_log(lines: &[RequestLine], access: &[RequestLine]) -> bool {
         let partners = &mut partners[usize::from(line.request.outcome.is_bad())];
         paired += usize::from(partners.take(*line, line.request.path));
     }
-    lines.len() >= MIN_LINES && is_most_of(paired, lines.len())
+    // Behind a router, an application logs `/7` or `/items/*` for `/items/7`. A shop and its API share no path.
+    let share_paths = paired as f64 >= MIN_SHARE_WITH_SAME_PATH * lines.len() as f64;
+    lines.len() >= MIN_LINES
+        && (is_most_of(paired, lines.len()) || (share_paths && pair_without_paths(lines, access)))
 }
 
 fn count_sightings(lines: &[RequestLine]) -> BTreeMap<Sighting, usize> {

@@ -387,6 +387,9 @@ impl<'a> Request<'a> {
         let duration_ms = self.duration_ms.map(|ms| ms as f32);
         let has_whole_url = self.has_whole_url();
         let host = self.target.as_deref().filter(|_| has_whole_url).map(target::host_of);
+        let may_be_own_failure = self.status == Some(500);
+        // nginx can pass on the name of its upstream, which an application then takes for its own.
+        let calls_inner_host = host.is_some_and(target::is_inner_host) && !may_be_own_failure;
         RequestFacts {
             layer: self.layer,
             outcome: self.outcome(),
@@ -397,9 +400,9 @@ impl<'a> Request<'a> {
             has_path: self.target.is_some() && !has_whole_url,
             has_whole_url,
             host: host.map_or(0, target::hash_host),
-            is_surely_call: self.is_surely_call || host.is_some_and(target::is_inner_host),
+            is_surely_call: self.is_surely_call || calls_inner_host,
             has_client: self.has_client(),
-            may_be_own_failure: self.status == Some(500),
+            may_be_own_failure,
             may_be_start: self.status == Some(0),
             may_be_check: false,
             kind: self.kind,
