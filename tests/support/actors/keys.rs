@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crossterm::event::{Event, KeyCode};
 use dropscale::cluster::Nonce;
+use dropscale::scaling::Change;
 use dropscale::tui::task::Task;
 use dropscale::tui::{App, Options, fixtures};
 use dropscale::worker::{ClusterSetup, Command, EventKind, Handle, Setup};
@@ -201,6 +202,14 @@ impl Living {
         }
         for task in interface.app.handle_input(&Event::Key(KeyCode::Char('y').into())) {
             let Task::Send(command) = task else { continue };
+            // The headline offers the same key for a droplet that people have taken out.
+            if let Command::Run { operation, .. } = &command
+                && let Change::Attach(id) = operation.change
+            {
+                let mut checker = lock(&self.run.checker);
+                checker.confirms(&self.run.clock, &format!("{} attaches {}", self.caller, id.0));
+                checker.requested.insert(id.0);
+            }
             for id in interface.ask_to_put_back(command).await {
                 lock(&self.run.checker).takes_back(&self.run.clock, id, operation.clone());
             }
