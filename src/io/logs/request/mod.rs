@@ -386,7 +386,8 @@ impl<'a> Request<'a> {
         #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
         let duration_ms = self.duration_ms.map(|ms| ms as f32);
         let has_whole_url = self.has_whole_url();
-        let host = self.target.as_deref().filter(|_| has_whole_url).map(target::host_of);
+        let url = if has_whole_url { self.target.as_deref() } else { None };
+        let host = url.map(target::host_of);
         let may_be_own_failure = self.status == Some(500);
         // nginx can pass on the name of its upstream, which an application then takes for its own.
         let calls_inner_host = host.is_some_and(target::is_inner_host) && !may_be_own_failure;
