@@ -1,5 +1,5 @@
-//! Tells the start of a request from one that got no answer. morgan writes the same dashes for both, if it is
-//! told to log each request immediately. In doubt, the line is a request without an answer.
+//! Distinguishes the start of a request from a request that got no answer. With its option `immediate`, morgan
+//! writes the same dashes for both. If the lines don't pair clearly, they count as unanswered.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,5 @@
-//! Decides whether advice should still suggest replacing a failed clone. Autoscaling adds a clone
-//! by itself if the load requires one, so a replacement on top of that would pay for a second
-//! clone.
+//! Decides whether advice should still suggest replacing a failed clone. If the load needs a clone,
+//! autoscaling adds one anyway, and a replacement would add a second.
 
 use super::expected::ExpectedCluster;
 use super::state::ClusterState;

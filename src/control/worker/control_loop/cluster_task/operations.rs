@@ -39,7 +39,7 @@ pub(super) struct OperationControls {
     progress_guard: DropGuard,
     is_setting_limits: bool,
     /// The release that the operation starts, if a snapshot was taken for it. If the start fails,
-    /// the user is told how to release that snapshot later.
+    /// the error says how to release that snapshot later.
     pub unreleased: Option<Deployment>,
 }
 

@@ -283,9 +283,8 @@ impl ClusterTask<'_> {
         self.persistent.queue.urgency_beside_open_lock()
     }
 
-    /// Tells the holder of the lock that a change is waiting. This task's own operation is told
-    /// directly. Any other holder is told through a lock request, which is a tag on the base
-    /// droplet.
+    /// Tells the holder of the lock that a change is waiting: directly if that is this task's own
+    /// operation, and otherwise with a lock request, which is a tag on the base droplet.
     pub(super) fn announce_waiting(&mut self) {
         let queue = &self.persistent.queue;
         let needs_lock = queue.needs_lock();
