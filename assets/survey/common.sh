@@ -13,8 +13,10 @@ has_line() {
     return 1
 }
 
+# Prints the oldest process first, because a server's workers can end at any moment.
 pids_named() {
-    grep -lxE "$1" /proc/[0-9]*/comm | cut -d / -f 3
+    grep -hE "^[0-9]+ \(($1)\) " /proc/[0-9]*/stat | sed 's/ (.*)//' | sort -k 21,21n -k 1,1n |
+        cut -d ' ' -f 1
 }
 
 # Sections run side by side, so each line must be a single write.
