@@ -182,6 +182,7 @@ fn replay(text: &str, flags: &[&str]) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn numbers_and_units_are_not_ignored_in_silence() {
     let rows = "1772445601,GET,/,7\n1772445630,GET,/,9\n1772445641,GET,/,4\n1772445735,GET,/,8\n";
     let (_, err) = replay(&format!("at,method,path,web\n{rows}"), &[]);
@@ -195,6 +196,7 @@ fn numbers_and_units_are_not_ignored_in_silence() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn numbers_that_a_sum_lacks_are_counted_but_gaps_are_not() {
     let columns = "time,a,b\n0,5,5\n60,5,\n120,5,NaN\n180,5,n/a\n240,,\n300,5,5\n";
     let (code, err) = replay(columns, &[]);

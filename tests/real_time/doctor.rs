@@ -246,6 +246,7 @@ fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
 
 /// Without such a warning, the cluster would only never be scaled.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_load_balancer_that_does_not_measure_requests_is_named() {
     let api = Api::of(&scenario("load_balancer = { network = true }"));
     for (cluster, metric) in

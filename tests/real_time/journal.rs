@@ -260,6 +260,7 @@ fn the_doctor_deletes_expired_tags_only_with_fix() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_doctor_finishes_an_unfinished_operation_and_shows_its_cost() {
     let draining = "dropscale:draining:1000000000:00000000deadbeef";
     let desk = Desk::new(Api::new(2, 0.25));

@@ -21,6 +21,7 @@ fn error(api: &str, variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_dead_proxy_is_named_with_its_variable() {
     let address = format!("127.0.0.1:{}", closed_port());
     for variable in sample(2, ["https_proxy", "ALL_PROXY"]) {
@@ -31,6 +32,7 @@ fn a_dead_proxy_is_named_with_its_variable() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_proxy_that_rejects_the_password_is_named() {
     let proxy = Server::always(407, "");
     let address = proxy.address.trim_start_matches("http://");
@@ -50,6 +52,7 @@ fn credentials_that_are_taken_for_the_address_are_not_shown() {
 
 /// The address 0.0.0.0 leads to this machine without counting as loopback.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_mistyped_proxy_is_reported_as_unused() {
     let api = format!("https://0.0.0.0:{}", closed_port());
     let text = error(&api, &[("HTTPS_PROXY", "htp://hush:hush@proxy.invalid")]);

@@ -94,6 +94,7 @@ async fn a_lost_base_droplet_is_reported_after_five_minutes_and_until_it_returns
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_base_droplet_that_a_release_puts_back_is_only_reported_if_it_stays_unhealthy() {
     for is_broken in sample(2, [false, true]) {
         // Its first health check takes longer than a sample.
@@ -120,6 +121,7 @@ async fn a_base_droplet_that_a_release_puts_back_is_only_reported_if_it_stays_un
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn repeated_reboots_only_send_an_alert_if_the_droplet_stays_dead() {
     for is_dead in sample(2, [true, false]) {
         // Its first health check takes longer than a sample.

@@ -173,6 +173,7 @@ pub fn code() -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn each_fault_of_the_replaced_function_has_a_test_or_a_reason() {
     let page = fs::read_to_string(root().join("tests/scale_go_faults.md")).unwrap();
     let code = code();

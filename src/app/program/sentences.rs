@@ -163,6 +163,7 @@ fn sentences_of_waiting_changes() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_sentences_about_operations_read_as_before() {
     let mut text = String::new();
     for (kind, counts) in KINDS {

@@ -331,6 +331,7 @@ fn a_size_is_no_status() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_log_without_statuses_gives_way_to_its_copy_with_them() {
     for (format, sizes) in SIZES_AT_THE_END {
         for nth in [2, 1000] {
@@ -379,6 +380,7 @@ fn further_records_about_a_request_hide_no_failure() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_few_records_with_a_known_name_for_the_status_do_not_stand_for_their_log() {
     let request = r#"{"time":"@","method":"GET","path":"/cart","response_code":%s}"#;
     let step = r#"{"time":"@","method":"GET","path":"/cart","action":"start"}"#;

@@ -207,6 +207,7 @@ fn a_message_that_starts_with_a_request_counts_if_nothing_else_does() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_log_can_change_its_format() {
     let of_nginx =
         r#"{"time":"%t","remote_addr":"192.0.2.1","request":"GET %p HTTP/1.1","status":%s}"#;
@@ -245,6 +246,7 @@ fn log_with_rare(end: &str, rare: &str, nth: usize) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn rare_lines_never_take_the_place_of_the_requests() {
     let ends = [
         r#"%t "GET http://shop.example%p HTTP/1.1" from 203.0.113.5:4312 - %s 512B in 1.2ms"#,
@@ -307,6 +309,7 @@ fn what_is_left_out_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_path_in_the_record_of_a_client_or_an_error_handler_is_no_request() {
     let ends = [ENDS[0], ENDS[8], ENDS[11]];
     let others = [
@@ -377,6 +380,7 @@ fn lines_that_may_be_calls_and_outnumber_the_requests_count_and_are_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_few_calls_with_a_relative_url_never_replace_the_requests() {
     let call = AMBIGUOUS[0].replace("%s", "200");
     for end in AMBIGUOUS {

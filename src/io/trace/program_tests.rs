@@ -111,6 +111,7 @@ fn split_failures(visits: &[Visit]) -> (Vec<Visit>, Vec<Visit>) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_request_that_two_programs_log_counts_once() {
     let formats = [RAILS, THRUSTER, KAMAL, PINO, MORGAN, GIN];
     let visits = shop(1, 40);
@@ -123,6 +124,7 @@ fn a_request_that_two_programs_log_counts_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_proxy_of_rails_counts_with_its_paths_and_its_static_files() {
     let pages = shop(1, 200);
     let mut all = visits(&mut Rng::with_seed(2), 300, &["/app.css"]);
@@ -143,6 +145,7 @@ fn one_call_for_each_request_does_not_replace_the_requests() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_shop_and_its_api_both_count() {
     let of_api = |count| visits(&mut Rng::with_seed(2), count, &["/api/stock"]);
     expect(&[(RAILS, &shop(1, 100)), (THRUSTER, &of_api(100))], "200 requests, 20 failed");
@@ -349,6 +352,7 @@ fn a_request_without_a_response_is_unanswered() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_start_and_the_end_of_a_request_in_asp_net_count_once() {
     let visits = shop(1, 40);
     for prefix in ["%t ", "%t       ", "%t info: Microsoft.AspNetCore.Hosting.Diagnostics[1] "] {

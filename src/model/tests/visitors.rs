@@ -441,6 +441,7 @@ fn only_a_clone_that_was_added_for_this_trouble_did_not_help() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn droplets_are_called_useless_unless_the_traffic_has_outgrown_them() {
     // A seventh droplet clearly lowers the requests for each, but a tenth does not.
     for (droplets, error_share) in [(6, 0.0), (6, 0.4), (9, 0.0), (9, 0.4)] {

@@ -25,6 +25,7 @@ fn account(clock: Arc<dyn dropscale::cloud::Clock>) -> Site {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn all_shows_what_is_shown_without_a_configuration() {
     let site = account(ManualClock::starting_at(1_780_000_000));
     let advice = " No cluster is configured: `dropscale init` sets one up.";
@@ -54,6 +55,7 @@ fn the_advice_to_set_up_a_cluster_keeps_the_account() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_earlier_month_comes_from_its_invoice() {
     // 2026-05-28, and then 2026-06-02.
     let clock = ManualClock::starting_at(1_780_000_000);

@@ -43,6 +43,7 @@ fn limit_first_request(site: &mut Site, wait_s: u64) -> Server {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn commands_wait_for_the_next_minute_and_say_so() {
     for line in ["up --yes", "ssh base --dry-run", "pause 1h", "init --dry-run", "status --all"] {
         let mut site = Site::new(1, "");

@@ -257,6 +257,7 @@ async fn a_web_page_is_not_a_success() {
 }
 
 #[tokio::test]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_health_checks_of_a_thousand_droplets_are_not_too_long() {
     // With two forwarding rules, they have 2,000 series of 400 samples.
     let mut body = br#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#.to_vec();

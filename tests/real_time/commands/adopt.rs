@@ -233,6 +233,7 @@ fn a_droplet_with_a_volume_or_from_a_public_image_is_only_adopted_by_name() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn if_volumes_cannot_be_seen_only_droplets_of_the_snapshot_are_adopted_without_their_names() {
     for status in [403, 422] {
         let account = Account::new();

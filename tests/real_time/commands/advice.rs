@@ -22,6 +22,7 @@ fn follow(api: &Api, text: &str, command: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn advice_selects_its_snapshot() {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), AMPLE_TIME);

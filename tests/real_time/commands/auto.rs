@@ -45,6 +45,7 @@ fn auto_scales_up_under_load() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn auto_gives_no_advice_on_the_operation_that_it_has_finished() {
     let [pending, draining] = [OperationTag::pending, OperationTag::draining];
     let cases = [
@@ -249,6 +250,7 @@ fn pausing_respects_dry_run_and_read_only() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_next_command_knows_the_requests_of_two_weeks() {
     let mut scenario = scenario(2, 0.3);
     scenario.metrics.step = Duration::from_secs(120);
@@ -307,6 +309,7 @@ fn a_limit_that_is_not_named_follows_the_schedule() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_command_says_that_the_droplet_limit_of_the_account_is_reached() {
     for others in sample(2, [0, 2]) {
         let mut full = scenario(1, 0.9);

@@ -104,6 +104,7 @@ fn it_waits_for_a_clone_that_is_being_added() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
     for is_continued in sample(2, [true, false]) {
         let (api, clock) = Api::with_slow_creation(0, 0.1);

@@ -94,6 +94,7 @@ fn highest_rate(cache: &Value) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_requests_of_another_team_with_the_same_names_are_not_used() {
     let of_production = update_cache(&team(0.9, 0), Value::Null);
     assert!(highest_rate(&of_production) > 150.0);

@@ -132,6 +132,7 @@ fn a_waiting_release_does_not_list_the_droplets_of_another_operation() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rollback_from_elsewhere_earns_the_release_no_tick() {
     let site = Site::new(1, "");
     site.run("pause 1h", 0);
@@ -197,6 +198,7 @@ fn the_droplets_of_an_earlier_operation_have_their_own_step() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_new_clone_that_is_kept_although_it_is_unhealthy_earns_no_tick() {
     let mut account = scenario(1, 0.4);
     account.boot.sick = 1.0;
@@ -285,6 +287,7 @@ fn a_frozen_terminal_does_not_hold_up_an_operation() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn scale_asks_again_if_the_cluster_has_changed_during_its_question() {
     let site = Site::new(2, "");
     let mut terminal = site.watch("scale 4", 120);

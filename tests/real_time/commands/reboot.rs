@@ -180,6 +180,7 @@ fn all_reboots_the_clones_and_then_the_base_droplet_with_only_one_outside_at_a_t
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn several_reboots_stop_at_the_first_that_fails() {
     let api = Api::new(3, 0.25);
     let path = format!("/v2/droplets/{}/actions", api.id("web001"));
@@ -237,6 +238,7 @@ fn the_plan_for_workers_without_a_check_warns_and_the_series_goes_on() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn overload_stops_a_series_with_advice_that_means_the_rest_but_not_a_single_reboot() {
     let api = Api::new(4, 0.99);
     let ids = ["web001", "web002", "web003", "web004"].map(|name| api.id(name));

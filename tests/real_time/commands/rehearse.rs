@@ -130,6 +130,7 @@ fn a_clone_is_added_and_removed_and_each_step_is_measured() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_text_has_settings_to_paste() {
     let mut scenario = scenario(1, 0.25);
     // Longer than `lock_settle` in the configuration.
@@ -205,6 +206,7 @@ fn a_clone_that_does_not_boot_is_removed_and_reported_without_its_name() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_slow_creation_is_waited_for() {
     let (api, clock) = Api::with_slow_creation(1, 0.25);
     let (code, out, err) = std::thread::scope(|scope| {
@@ -241,6 +243,7 @@ fn only_the_new_clone_is_removed_even_if_that_fails_at_first() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let (api, clock) = Api::with_slow_creation(1, 0.25);
     let home = tempfile::tempdir().unwrap();
@@ -316,6 +319,7 @@ fn assert_only_late(reads: &str, balancer: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_report_on_the_api_says_which_kind_of_read_was_late() {
     assert_only_late("tags", ", tag = 'web'");
 }

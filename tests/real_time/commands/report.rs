@@ -161,6 +161,7 @@ fn scale(body: &mut Value, factor: f64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn each_assumption_that_a_response_breaks_fails() {
     let cases: [(&str, Change<Value>, &str); 21] = [
         ("firewalls", |body| remove(body, "firewalls"), "list_keys"),

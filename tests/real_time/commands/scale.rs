@@ -84,6 +84,7 @@ fn scale_adds_and_removes_clones_until_there_are_as_many_droplets() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn scale_exits_with_3_if_it_stops_short_in_either_direction() {
     let mut small = scenario(1, 0.05);
     (small.account.droplet_limit, small.others.droplets) = (5, 2);
@@ -252,6 +253,7 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn scale_moves_towards_the_limits_and_says_which_one_refuses_it() {
     let api = Api::new(3, 0.25);
     let home = tempfile::tempdir().unwrap();

@@ -78,6 +78,7 @@ fn replace_changes_nothing_unless_it_is_confirmed_and_possible() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn without_room_replace_says_that_it_removes_first() {
     let api = Api::new(2, 0.25);
     let home = tempfile::tempdir().unwrap();
@@ -155,6 +156,7 @@ fn status_says_why_nothing_scales_down_during_a_series() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_series_warns_from_90_percent_and_stops_from_100_but_a_single_droplet_only_warns() {
     let tight = Api::new(2, 0.63);
     let (_, planned, _) = quick(&tight, &["reboot", "--all", "--dry-run"]);
@@ -175,6 +177,7 @@ fn a_series_warns_from_90_percent_and_stops_from_100_but_a_single_droplet_only_w
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn on_a_terminal_a_series_offers_the_clone_that_it_lacks() {
     let cases = [(0.59, "", "too busy"), (0.1, "min = 2", "minimum of 2")];
     for (load, settings, reason) in sample(2, cases) {

@@ -29,6 +29,7 @@ fn the_same_command_finishes_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_removal_finishes_it() {
     let site = after_fault();
     site.run("down --yes", 0);
@@ -36,6 +37,7 @@ fn a_removal_finishes_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_addition_finishes_it_without_waiting_for_it() {
     let site = after_fault();
     site.run("up --yes", 0);
@@ -53,6 +55,7 @@ fn nothing_is_deleted_without_a_confirmation() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_dry_run_lists_the_deletion() {
     let site = after_fault();
     let path = format!("/v2/droplets/{}", site.api.id("web003"));
@@ -66,6 +69,7 @@ fn a_dry_run_lists_the_deletion() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_addition_that_needs_its_place_finishes_it_first() {
     for command in sample(1, ["scale 5", "scale +2"]) {
         let site = after_fault();
@@ -75,6 +79,7 @@ fn an_addition_that_needs_its_place_finishes_it_first() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_addition_takes_the_free_places_if_the_deletion_fails_again() {
     let site = during_fault();
     site.run("scale 5 --yes", 3).says("is still billed");
@@ -82,6 +87,7 @@ fn an_addition_takes_the_free_places_if_the_deletion_fails_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn another_failure_is_only_a_warning() {
     let ended = during_fault().run("scale 3 --yes", 0);
     assert_eq!(ended.says("is still billed").document["success"], true);

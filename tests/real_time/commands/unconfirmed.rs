@@ -32,6 +32,7 @@ fn set_failing(site: &Site, is_failing: bool) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_removal_takes_it_first_before_and_after_its_time_is_over() {
     let cases = [("down", false), ("down", true), ("scale 2", false), ("scale 2", true)];
     for (command, is_over) in sample(1, cases) {

@@ -80,6 +80,7 @@ fn a_base_droplet_that_cannot_leave_is_named_last() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_rollback_retires_a_base_droplet_with_the_bad_version() {
     let site = Site::new(0, "");
     site.run("deploy a --yes", 0);

@@ -108,6 +108,7 @@ fn the_plan_names_snapshot_size_and_price() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_snapshot_that_is_being_taken_is_waited_for_and_not_released() {
     let mut account = scenario(0, 0.4);
     account.snapshot.time = Duration::from_secs(4);

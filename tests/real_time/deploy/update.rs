@@ -169,6 +169,7 @@ fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn errors_that_outlast_the_canary_may_have_another_cause() {
     // The traffic of the site's past. With more, the verdict would wait to rule out an overload.
     let requests_per_second = 76.0;

@@ -294,6 +294,7 @@ fn deploy_and_a_rehearsal_succeed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     let settings = format!(
@@ -368,6 +369,7 @@ fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_dry_run_of_auto_shows_the_removal_of_a_finishing_worker_without_draining_it() {
     let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
     let cases = [

@@ -99,6 +99,7 @@ fn in_each_format(lines: &[&'static str]) -> Vec<(&'static str, &'static str)> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn commands_that_find_nothing_to_remove() {
     let api = with_guest();
     let lines = ["status", "auto", "auto --dry-run", "doctor", "down --yes", "down web001 --yes"];
@@ -117,6 +118,7 @@ fn commands_that_find_a_problem_with_the_setup() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn operations_that_fail_and_their_history() {
     for (line, format) in sample(5, in_each_format(&["auto", "up --yes"])) {
         let api = with_failing_additions();

@@ -61,6 +61,7 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
     for (load_factor, count) in sample(2, [(1.25, 6), (0.4, 4)]) {
         let settings = format!("{TARGET}\nscale_down_after = '0s'");
@@ -91,6 +92,7 @@ async fn a_timer_finishes_the_clone_of_an_earlier_run_and_leaves_no_tag() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_fails_gets_a_substitute_and_keeps_its_time() {
     for settings in sample(1, [TARGET, THRESHOLDS]) {
         let site = Site::new(BUSY, settings);
@@ -107,6 +109,7 @@ async fn a_clone_that_fails_gets_a_substitute_and_keeps_its_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn late_samples_and_a_slow_creation_buy_no_substitute() {
     let late_start = "metrics.lag = '7m'\nboot.ready_after = '3m'";
     for difference in sample(1, [late_start, "metrics.lag = '4m'", "boot.time = '12m'"]) {
@@ -118,6 +121,7 @@ async fn late_samples_and_a_slow_creation_buy_no_substitute() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failing_clone_in_the_last_place_asks_for_no_higher_limit() {
     for (load_factor, is_full) in sample(1, [(1.0, false), (1.35, true)]) {
         let site = Site::new(BROKEN, &format!("{TARGET}\nmax_monthly_cost = 48"));
@@ -128,6 +132,7 @@ async fn a_failing_clone_in_the_last_place_asks_for_no_higher_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_service_finishes_a_clone_on_its_way_during_a_pause() {
     let cases =
         [("boot.ready_after = '24h'", 3), ("boot.ready_after = '10m'", 4), ("boot.time = '9m'", 4)];
@@ -185,6 +190,7 @@ async fn a_command_frees_the_lock_and_still_reports_the_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_scale_up_counts_as_what_becomes_of_its_clone() {
     for (ready_after, is_success) in sample(1, [("24h", false), ("11m", true)]) {
         let site = Site::new(

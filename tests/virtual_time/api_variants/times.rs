@@ -33,6 +33,7 @@ async fn lingering_health_buys_no_clone_back() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_jump_right_after_a_removal_ends_the_removals() {
     for (offset_s, delay_s) in sample(7, pairs([0, 30, 60, 90], [15, 45, 75])) {
         let site = Site::new("cluster.clones = 6\nworkload.base = 150.0", TARGET);

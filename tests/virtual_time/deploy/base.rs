@@ -13,6 +13,7 @@ use crate::scaling::bench::Bench;
 use crate::support::sample::sample;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
     for (version, clones) in sample(2, [("built", 1), ("a", 0)]) {
         let mut bench = cluster(0, "");
@@ -200,6 +201,7 @@ async fn start_retirement(line: &str) -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_successor_stays_if_a_person_takes_the_base_droplet_out_first() {
     for (way, flag) in
         sample(2, [("detach", "--yes"), ("by hand", "--retire-base"), ("off", "--yes")])

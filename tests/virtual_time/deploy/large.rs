@@ -87,6 +87,7 @@ async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn beside_the_service_the_command_announces_each_verdict_once() {
     let cases = [("a", "is in use now"), ("bad", "is rejected")];
     for (version, verdict) in sample(2, cases) {

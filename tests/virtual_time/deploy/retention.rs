@@ -74,6 +74,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn of_the_snapshots_of_interrupted_deploys_only_the_newest_has_a_place() {
     let bench = cluster(1, "");
     bench.take_and_release(&["good1", "good2", "good3"]).await;

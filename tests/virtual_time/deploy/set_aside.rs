@@ -38,6 +38,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_ends_and_the_clone_is_deleted_later() {
     for is_by_service in sample(2, [false, true]) {
         let mut bench = cluster(3, "");

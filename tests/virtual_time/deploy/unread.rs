@@ -98,6 +98,7 @@ async fn errors_that_pass_are_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn response_times_that_cannot_be_read_are_not_checked() {
     for status in sample(4, [400, 403, 404, 500]) {
         let bench = cluster(2, "");

@@ -167,6 +167,7 @@ async fn a_watcher_shows_every_error_that_the_verdict_counts() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_broken_canary_stays_for_about_four_minutes() {
     let mean_s = (0..6).map(|seed| broken_canary_stays_s(4, seed)).sum::<u64>() / 6;
     assert!((120..=285).contains(&mean_s), "{mean_s}");
@@ -209,6 +210,7 @@ async fn one_complete_sample_rejects_a_canary_whose_whole_share_fails() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn weaker_evidence_than_that_waits_for_more_samples() {
     let cases = [
         ("two old droplets", [0.0, 0.33, 0.33], 2, 200.0),
@@ -281,6 +283,7 @@ async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_short_outage_before_the_trial_excuses_no_bad_version() {
     // One of these outages is in the last two samples before the new droplet serves.
     for seconds in sample(5, (50..130).step_by(5)) {

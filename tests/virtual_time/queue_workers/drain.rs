@@ -79,6 +79,7 @@ async fn a_finishing_clone_does_not_count_for_the_minimum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failing_command_stops_removals_on_every_machine_until_it_works() {
     let bench = workers(3, BACKLOG);
     let mut controller = bench.controller();

@@ -28,8 +28,8 @@ const SEEDS: u64 = 300;
 /// These take three times as long. `.ci/nightly seeds` tries many more.
 const LATE_SEEDS_IN_CI: u64 = 50;
 
-/// No multiple of five, so that the sample has runs with workers too.
-const SAMPLED_SEEDS_APART: usize = 149;
+/// The second seed of the sample is a short run that has workers, keys and hooks.
+const SAMPLED_SEEDS_APART: usize = 189;
 
 #[test]
 fn nothing_is_lost_whatever_the_seed() {

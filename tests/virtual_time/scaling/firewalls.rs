@@ -222,6 +222,7 @@ async fn a_kill_at_each_request_ends_with_all_firewalls_or_none() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_outage_from_each_request_on_ends_with_all_firewalls_or_none() {
     for (number, fault) in sample(7, pairs(requests_of_extension().await, faults())) {
         let bench = with_three_firewalls();

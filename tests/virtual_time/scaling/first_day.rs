@@ -43,6 +43,7 @@ async fn autoscale(bench: &Bench, rounds: usize, interval: Duration) -> Evaluati
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_wrong_health_check_costs_one_clone_at_a_time() {
     let policies: [fn(&mut Policy); 5] = [
         |_| {},

@@ -51,6 +51,7 @@ fn down() -> Change {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn clones_are_added_detached_attached_and_removed() {
     for (lag, balancer) in sample(3, pairs(LAGS, ["", "load_balancer.tag = 'web'"])) {
         let (bench, context) = (late(1, lag, balancer).await, format!("{lag} {balancer}"));

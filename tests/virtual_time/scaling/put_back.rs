@@ -98,6 +98,7 @@ async fn a_draining_clone_returns_at_once_and_leaves_no_trace() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn at_any_moment_the_answer_is_true() {
     let mut answers = [0, 0];
     for delay_ms in sample(5, (0..80).map(|step| step * 100)) {
@@ -234,6 +235,7 @@ async fn put_back_until_killed(bench: &Bench, request: usize, done: bool) -> boo
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_kill_at_any_request_leaves_the_clone_serving_or_on_its_way_out() {
     for (balancer, done) in sample(3, pairs([BY_ID, BY_TAG], [true, false])) {
         let mut remaining = Vec::new();

@@ -273,6 +273,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn a_habit_is_answered_with_the_command_that_was_meant() {
         for (typed, expected) in [
             ("up 2", "scale +2"),

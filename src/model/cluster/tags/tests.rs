@@ -403,6 +403,7 @@ fn damage(tag: &mut String, rng: &mut fastrand::Rng) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_table_answers_like_the_lists_before_it() {
     let spec = spec();
     let mut rng = fastrand::Rng::with_seed(1);

@@ -138,6 +138,7 @@ fn kill_init(api: &Api, home: &Home, index: usize, done: bool) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn init_finishes_an_extension_in_which_it_was_killed() {
     let extended = |api: &Api| -> Vec<bool> {
         let firewalls = api.world.with(|world| world.firewalls());
@@ -165,6 +166,7 @@ fn init_finishes_an_extension_in_which_it_was_killed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn only_autoscaling_that_may_write_protects_open_clones_at_once() {
     let (api, home) = (account(PLAIN), Home::new());
     assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);

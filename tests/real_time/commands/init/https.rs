@@ -295,6 +295,7 @@ fn an_existing_load_balancer_stays_as_it_is() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_repeated_run_names_each_flag_that_the_load_balancer_does_not_match() {
     let api = account(PLAIN);
     let configured = Home::new();

@@ -272,6 +272,7 @@ fn an_existing_cluster_is_found_and_not_changed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn another_cluster_is_added_to_the_file_and_changes_nothing_for_the_first() {
     let (api, home) = (account("cluster = { clones = 0 }\nothers = { droplets = 1 }"), Home::new());
     assert_eq!(home.run(&api, &["init", "--yes"]).0, 0);
@@ -431,6 +432,7 @@ fn on_terminal(plain: &Command, answers: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_old_snapshot_is_only_used_if_it_is_named_and_then_with_a_warning() {
     let api = account("cluster = { clones = 0 }");
     let taken_at = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(200 * 24 + 1);

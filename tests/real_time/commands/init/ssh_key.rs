@@ -15,6 +15,7 @@ fn account_with(image: &str, keys: u32) -> Api {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_missing_key_is_named_until_it_is_set() {
     let cases = [("fedora", 2, "ssh-key list"), ("custom", 0, "ssh-key import")];
     for (image, keys, advice) in sample(2, cases) {

@@ -200,6 +200,7 @@ fn an_outage_is_reported_and_the_last_data_stays() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn autoscaling_is_paused_from_the_palette_during_an_operation() {
     let (mut pty, _scenario) = start_scenario(OVERLOADED, &[]);
     pty.expect("booting");

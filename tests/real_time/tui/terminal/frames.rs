@@ -24,6 +24,7 @@ fn nothing_is_written_when_nothing_changed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_paused_display_writes_nothing() {
     let (mut pty, journal) = start(Role::Drifting);
     pause(&mut pty);

@@ -426,6 +426,7 @@ async fn the_recorded_mean_leaves_out_a_droplet_that_is_out() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_gap() {
     let mut night = Night::start("").await;
     night.stop_service().await;

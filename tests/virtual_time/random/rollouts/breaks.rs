@@ -93,6 +93,7 @@ fn a_rejected_update_of_the_base_droplet_is_rejected_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_incident_on_all_droplets_is_the_baseline_for_a_new_snapshot() {
     // The canary adds no errors to those of three droplets, and the other incident is an old one.
     for (droplets, start) in sample(2, [(3, "from = '10m'"), (1, "")]) {

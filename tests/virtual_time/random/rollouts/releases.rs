@@ -113,6 +113,7 @@ fn errors_of_an_overload_do_not_reject_an_accepted_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_cluster_that_was_busy_before_is_swapped_without_a_wait() {
     for cpu_percent in sample(2, [93.0, 99.0]) {
         let outcome = passes(&Shift::new(4, cpu_percent, 8, Task::Release));
@@ -133,6 +134,7 @@ fn steady_traffic_never_slows_a_release_down() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_swap_of_extra_and_a_rollback_never_wait() {
     let surge = Some(Surge { successors: 1, cpu_percent: 88.0, minutes: 600 });
     let extra = Shift { surge, ..Shift::new(4, 50.0, 4, Task::ReleaseWithExtra) };

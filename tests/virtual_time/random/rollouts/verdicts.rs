@@ -128,6 +128,7 @@ fn a_version_that_hangs_does_not_hide_in_a_real_overload() {
 /// Slow errors, more requests and an old clone that fails its check look like droplets that fail in
 /// turns. The version starts to hang during its canary, or during the next batch.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_old_clone_that_fails_its_check_hides_no_version_that_hangs() {
     let cases = [(13, Kind::Flapping), (13, Kind::Crash), (10, Kind::Flapping), (10, Kind::Crash)];
     for (minute, trouble) in sample(4, cases) {
@@ -150,6 +151,7 @@ fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_fix_is_released_while_the_old_version_hangs_or_fills_its_droplets() {
     let cases = [HANGING, "kind = 'slow'\nfactor = 4.0"];
     for flaw in sample(2, cases) {
@@ -191,6 +193,7 @@ fn the_errors_of_an_earlier_overload_hide_no_broken_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_good_version_passes_at_once_if_it_relieves_an_earlier_overload() {
     for cpu_percent in sample(2, [114.0, 160.0]) {
         let outcome = passes(&Shift::new(3, cpu_percent, 9, Task::Release));
@@ -254,6 +257,7 @@ fn old_droplets_stay_while_the_workers_are_full() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn checks_that_fail_in_an_overload_hide_no_broken_version() {
     for seed in sample(4, 1..=4) {
         let outcome = run(&Shift { seed, ..with_queued_checks(Task::BadRelease, 1) });

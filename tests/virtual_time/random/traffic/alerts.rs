@@ -417,6 +417,7 @@ fn three_droplets(minutes: u32) -> Day {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn errors_that_come_in_waves_send_an_alarm() {
     for (length, period) in sample(4, [(4, 10), (4, 6), (4, 20), (2, 8)]) {
         let mut record = Record::of(with_waves(three_droplets(40), 0.8, 4, length, period));

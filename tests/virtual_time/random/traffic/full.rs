@@ -120,6 +120,7 @@ fn a_learned_limit_is_named_and_outlasts_its_samples() {
 
 /// The first sample of the spike also has the droplets that left, whose own samples are gone.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_spike_during_a_removal_is_answered_as_quickly_as_one_without() {
     let first_addition = |droplets, cpu_percent, rule| {
         let spike = Day { rule, ..day(droplets, cpu_percent, 12) }.with_step(1, 45.0);

@@ -60,6 +60,7 @@ fn notified(day: &Day) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn full_processors_at_the_maximum_name_the_limits_under_any_rule() {
     for rule in crate::support::sample::sample(2, [Rule::DefaultThresholds, Rule::Cpu]) {
         let day = Day { max: 3, ..site(11) }.by(rule, Driver::Service).with_step(1, 300.0);

@@ -313,6 +313,7 @@ async fn a_reboot_that_has_lost_its_droplet_does_not_hold_up_the_next_detach() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_minimum_only_counts_a_rebooted_droplet_once_it_has_passed_a_check() {
     for (second, returns) in sample(3, pairs([20, 110], [false, true])) {
         let mut bench = calm("").await;

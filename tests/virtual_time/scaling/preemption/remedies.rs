@@ -68,6 +68,7 @@ fn outcome_of_remedy(handle: &Handle) -> Option<Outcome> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn new_clones_join_while_a_remedy_waits_for_the_health_check() {
     let days: Vec<_> = pairs([Remedy::Attach, Remedy::PowerOn], [false, true]).collect();
     for (way, (remedy, works)) in sample(5, pairs(WAYS, days)) {
@@ -158,6 +159,7 @@ async fn a_remedy_only_keeps_the_lock_if_its_hold_cannot_be_written() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rush_that_begins_during_the_wait_of_a_remedy_gets_its_clones() {
     for (way, remedy) in sample(3, pairs(WAYS, [Remedy::Attach, Remedy::PowerOn])) {
         let context = format!("{way:?}, {remedy:?}");

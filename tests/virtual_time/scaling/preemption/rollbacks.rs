@@ -105,6 +105,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_replaces_the_clones_of_an_addition_in_its_first_step() {
     // After a stop, the clones boot but nothing attaches them.
     let moments = [(WHILE_CREATED, false), (WHILE_CHECKED, false), (WHILE_CREATED, true)];
@@ -181,6 +182,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn idle_clones_neither_refuse_a_rollback_nor_ever_serve() {
     for (balancer, max) in sample(3, pairs([BY_ID, BY_TAG], [5, 7])) {
         let context = format!("{balancer}, {max}");
@@ -305,6 +307,7 @@ async fn a_clone_whose_creation_outlasts_its_successor_gets_no_second_one() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_canary_is_out_within_a_minute_of_a_rollback() {
     for (way, balancer) in sample(5, pairs(WAYS, [BY_ID, BY_TAG])) {
         let context = format!("{way:?} with {balancer}");

@@ -23,6 +23,7 @@ use crate::support::driving::Drive;
 use crate::support::sample::{pairs, sample};
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_harder_time_for_the_others_is_a_new_question_for_a_reboot_but_not_for_a_detach() {
     let reboot: fn(DropletId) -> Change = |id| Change::Reboot(id, RebootMethod::Graceful);
     let detach: fn(DropletId) -> Change = Change::Detach;

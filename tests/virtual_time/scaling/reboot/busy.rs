@@ -24,6 +24,7 @@ async fn reboot(name: &str, mut controller: Controller, bench: &Bench) -> Option
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_reboot_succeeds_at_any_moment_of_a_scale_up() {
     for delay_s in sample(8, (20..260).step_by(10)) {
         let mut bench = cluster(2, "cluster.size = 's-1vcpu-2gb'");

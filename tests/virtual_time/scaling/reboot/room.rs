@@ -126,6 +126,7 @@ async fn slow_responses_and_a_missed_target_stop_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_traces_of_its_own_steps_do_not_stop_a_series() {
     let boot_peak = "[[workload.troubles]]\nkind = 'warm_up'\ncpu = 0.6\ntime = '5m'";
     for (droplets, percent) in sample(2, [(2, 44.0), (3, 60.0)]) {
@@ -143,6 +144,7 @@ async fn the_traces_of_its_own_steps_do_not_stop_a_series() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn traffic_that_rises_during_a_step_stops_the_next_one() {
     for (droplets, before, after) in sample(2, [(2, 35.0, 56.0), (3, 50.0, 73.0)]) {
         for offset in [0, 30, 60, 90].map(Duration::from_secs) {
@@ -170,6 +172,7 @@ async fn with_spare_droplet() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn nothing_scales_down_until_the_series_has_ended() {
     for is_reboot in sample(2, [true, false]) {
         let bench = with_spare_droplet().await;

@@ -150,6 +150,7 @@ impl Desk {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn marked_droplets_are_rebooted_in_turn_and_a_stop_leaves_the_rest_marked() {
     let mut desk = Desk::open("min = 2").await;
     desk.keys(" j jj b").await;

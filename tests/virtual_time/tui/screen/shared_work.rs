@@ -153,6 +153,7 @@ async fn a_good_rolling_command_sends_no_alert() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn planned_work_excuses_only_its_own_droplet_and_only_for_a_while() {
     for seed in sample(6, 0..12) {
         let mut rng = fastrand::Rng::with_seed(seed);

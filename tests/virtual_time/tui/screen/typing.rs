@@ -123,6 +123,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(small_or_full(20, 500)))]
 
     #[test]
+    #[ignore = "slow: .ci/run runs it"]
     fn shell_lines_and_prose_change_nothing(
         lines in prop::collection::vec(any_line(), 1..3),
         pauses_ms in any_pace(),

@@ -146,6 +146,7 @@ fn the_same_keys_work_as_a_word_of_their_own() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn quick_commands_need_no_pause() {
     let commands = [
         "dy",
