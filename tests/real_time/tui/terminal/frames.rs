@@ -6,7 +6,7 @@ use std::time::Duration;
 use tempfile::TempPath;
 use unicode_width::UnicodeWidthStr;
 
-use super::actor::{INTERFACE, Role, TEN_SECONDS};
+use super::actor::{Role, TEN_SECONDS};
 use super::pty::{BEGIN, CLEAR, END, Pty, lines};
 use super::session::{start, ticks};
 use crate::support::sample::{pairs, sample};
@@ -87,7 +87,7 @@ fn a_frame_is_one_write() {
     }
     pause(&mut pty);
     let frames = pty.count(BEGIN);
-    let writes = pty.writes_of(INTERFACE);
+    let writes = pty.writes_of(super::actor::INTERFACE);
     assert_eq!(writes, frames + 2, "one per frame, and two at the start");
 }
 
