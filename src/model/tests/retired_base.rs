@@ -48,6 +48,8 @@ fn it_stays_if_it_cannot_be_the_cause_or_cannot_be_spared() {
     assert!(!is_removed(&failing(beyond_maximum(), 3, 240.0, 0.6)), "an outage");
     assert!(!is_removed(&failing(beyond_maximum(), 3, 440.0, 0.15)), "a rush");
     assert!(!is_removed(&failing(beyond_maximum(), 3, 320.0, 0.08)), "the others are too few");
+    let large = retired(7, 8).fine(30, 400.0).fine(3, 560.0).scaled_to(9, ScalingReason::Other);
+    assert!(!is_removed(&failing(large, 2, 700.0, 0.086)), "a mild overload of many");
 
     let harmed = failing(beyond_maximum(), 2, 240.0, 0.15);
     let mut at_minimum = harmed.clone();
