@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::access_log::RequestCounts;
 use crate::io::logs::Request;
 use crate::model::log_summary::{
-    CountedLines, Fate, GroupLines, Layer, LineFormat, LineGroup, RequestFacts, RequestLine,
-    SiteRoutes, choose_requests, find_copied_formats, find_starts,
+    CountedLines, GroupLines, Layer, LineFormat, LineGroup, RequestFacts, RequestLine, SiteRoutes,
+    choose_requests, find_copied_formats, find_starts,
 };
 
 /// How many lines of a group are kept, to find its copies and the paths of the site.
@@ -188,6 +188,6 @@ fn find_further_requests(counted: &[SimilarLines], left_out: &[SimilarLines]) ->
     let routes = SiteRoutes::find(left_out.iter(), sample());
     let lines =
         CountedLines { failures: failures_of(counted), are_of_application, routes: &routes };
-    let requests = lines.judge(&left_out).into_iter().filter(|(_, fate)| *fate == Fate::Request);
+    let requests = lines.judge(&left_out).into_iter().filter(|(_, fate)| fate.is_counted());
     requests.map(|(index, _)| left_out[index]).collect()
 }

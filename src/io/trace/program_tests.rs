@@ -236,7 +236,44 @@ fn an_application_may_log_its_own_failures_with_the_name_of_its_upstream() {
 }
 
 #[test]
-fn of_two_equal_copies_the_one_with_durations_counts() {
+fn a_500_for_a_path_that_the_site_does_not_serve_is_never_counted_in_silence() {
+    let (successes, failures) = split_failures(&shop(1, 100));
+    let calls: Vec<_> =
+        failures.iter().map(|it| Visit { status: 500, path: "/v1/stock", ..*it }).collect();
+    let figures = |host| {
+        let call = HANDLERS[0].replace("shop.example", host);
+        let Summary { total, calls, .. } =
+            summary_of(&log_of(&[(THRUSTER, &successes), (&call, &calls)]));
+        (total.failed, calls.doubtful, calls.failures_left_out)
+    };
+    assert_eq!(figures("inventory:8080"), (0, 0, 10));
+    assert_eq!(figures("api.vendor.example"), (10, 10, 0));
+}
+
+#[test]
+fn a_page_that_always_fails_counts_like_the_others_of_its_host() {
+    let (successes, failures) = split_failures(&shop(1, 200));
+    for dead in [&["/checkout"][..], &["/orders/a3f", "/orders/be7", "/orders/c0d"]] {
+        let mut failures: Vec<_> =
+            failures.iter().map(|it| Visit { path: "/cart", ..*it }).collect();
+        for (failure, path) in failures.iter_mut().skip(5).zip(dead.iter().cycle()) {
+            failure.path = path;
+        }
+        expect(&[(THRUSTER, &successes), (HANDLERS[0], &failures)], "200 requests, 20 failed");
+    }
+}
+
+#[test]
+fn of_two_equal_copies_an_access_log_counts_for_its_visitors() {
+    let access = r#"127.0.0.1 - - [%a] "GET %p HTTP/1.1" %s 512 "-" "GPTBot/1.2""#;
+    let visits = shop(1, 40);
+    let summary = summary_of(&log_of(&[(access, &visits), (PINO, &visits)]));
+    assert_eq!(summary.total.requests, 40);
+    assert!(summary.clients.iter().any(|row| row.name == "GPTBot"), "{:?}", summary.clients);
+}
+
+#[test]
+fn of_two_other_copies_the_one_with_durations_counts() {
     let uvicorn = r#"%t INFO:     10.0.0.2:5123 - "GET %p HTTP/1.1" %s OK"#;
     let visits = shop(1, 40);
     let summary = summary_of(&log_of(&[(uvicorn, &visits), (PINO, &visits)]));
@@ -274,9 +311,10 @@ fn an_application_repeats_its_access_log_with_routes_or_later() {
     }
     expect(&[(&access, &pages), (PINO, &delayed(&pages, 900))], "100 requests, 10 failed");
 
-    for route in ["/7", "/items/*"] {
-        let total = summary_of(&log_of(&[(&access, &pages), (PINO, &renamed(route))])).total;
-        assert_eq!((total.requests, total.failed), (100, 10), "{route}");
+    for (access, route) in [(&*access, "/7"), (&access, "/items/*"), (NGINX, "/7")] {
+        let Summary { total, uncounted_failures, .. } =
+            summary_of(&log_of(&[(access, &pages), (PINO, &renamed(route))]));
+        assert_eq!((total.requests, total.failed, uncounted_failures), (100, 10, 0), "{route}");
     }
 
     let of_api: Vec<_> = pages.iter().map(|it| Visit { path: "/api/:id", ..*it }).collect();

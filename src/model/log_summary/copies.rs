@@ -10,7 +10,7 @@ use super::pairing::{
     Copies, MIN_LINES_IF_ALL_PAIR, find_copied_formats, find_copied_logs, is_most_of,
 };
 use super::tally::Field;
-use super::{Direction, RequestFacts};
+use super::{Direction, LineKind, RequestFacts};
 
 /// How many more failures a log needs to be preferred to a copy that has more requests.
 const MORE_FAILURES: usize = 10;
@@ -21,6 +21,8 @@ struct Size {
     failures: usize,
     /// Whether the lines may be calls, of which an application can make one for each request.
     may_be_calls: bool,
+    /// Whether the lines have the format of an access log, which names the visitors and their whole paths.
+    is_access_log: bool,
     has_durations: bool,
 }
 
@@ -110,8 +112,8 @@ fn knows_more(format: LineFormat, other: LineFormat, sizes: &Sizes) -> bool {
     if is_most_of(fewer, more) && format.has_target != other.has_target {
         return format.has_target;
     }
-    let [own, others] = [own, others].map(|it| (it.requests, it.failures, it.has_durations));
-    own > others
+    let rank = |it: Size| (it.requests, it.failures, it.is_access_log, it.has_durations);
+    rank(own) > rank(others)
 }
 
 fn count_by_format(droplet: &DropletLog) -> Sizes {
@@ -120,6 +122,7 @@ fn count_by_format(droplet: &DropletLog) -> Sizes {
         let size = sizes.entry(LineFormat::of(record.name(Field::Log), request)).or_default();
         size.requests += 1;
         size.failures += usize::from(request.outcome.is_bad());
+        size.is_access_log |= request.kind == LineKind::Access;
         size.has_durations |= request.duration_ms.is_some();
         size.may_be_calls |= !matches!(request.direction, Direction::Incoming);
     }

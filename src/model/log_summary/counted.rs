@@ -105,6 +105,7 @@ impl<'a> Counted<'a> {
         remove_copies(&mut droplets);
         let fates = account_for_failures(&mut droplets);
         let count = |fate| fates.iter().filter(|it| **it == fate).count();
+        let doubtful = doubtful + count(Fate::LikelyRequest);
         let calls = Calls { failures_left_out: count(Fate::Call), doubtful };
         let uncounted_failures = count(Fate::Uncounted);
         forget_doubtful_durations(&mut droplets);
@@ -243,7 +244,7 @@ fn account_for_failures(droplets: &mut [DropletLog]) -> Vec<Fate> {
 
         let before = droplet.requests.len();
         for (index, fate) in counted.judge(&left_out) {
-            if fate == Fate::Request {
+            if fate.is_counted() {
                 droplet.requests.push(records[index]);
             }
             fates.push(fate);

@@ -15,17 +15,26 @@ pub enum Fate {
     Repeat,
     /// The line is the only one of a visitor's request, as that of an error handler can be.
     Request,
+    /// The same, but only the status suggests that. The line may also be a call.
+    LikelyRequest,
     /// The line looks like a call to another service.
     Call,
     /// The line looks like a request, but its log or its format does not count.
     Uncounted,
 }
 
+impl Fate {
+    pub fn is_counted(self) -> bool {
+        matches!(self, Self::Request | Self::LikelyRequest)
+    }
+}
+
 /// The routes that the site itself serves, as far as doubtful lines name them.
 #[derive(Default)]
 pub struct SiteRoutes {
     routes: BTreeSet<u32>,
-    /// The hosts with which most of those lines name such a route. Paths that every site has don't count.
+    /// The hosts with which those lines name such a route in at least half of their sections, such as
+    /// `/items`. Paths that every site has don't count.
     hosts: BTreeSet<u16>,
 }
 
@@ -48,19 +57,25 @@ impl SiteRoutes {
         let routes = served.filter_map(|request| Some(request.path?.route));
         let routes: BTreeSet<_> = routes.filter(|route| named.contains(route)).collect();
 
-        let mut lead_of_served = BTreeMap::<u16, isize>::new();
+        // A page that always fails has many lines, so each section only has one vote.
+        let mut is_section_served = BTreeMap::<(u16, u8), bool>::new();
         for (host, path) in doubtful.iter().filter(|(_, path)| !path.is_on_every_site()) {
-            let vote = if routes.contains(&path.route) { 1 } else { -1 };
-            *lead_of_served.entry(*host).or_default() += vote;
+            *is_section_served.entry((*host, path.section)).or_default() |=
+                routes.contains(&path.route);
+        }
+        let mut lead_of_served = BTreeMap::<u16, isize>::new();
+        for ((host, _), is_served) in is_section_served {
+            *lead_of_served.entry(host).or_default() += if is_served { 1 } else { -1 };
         }
         let own = lead_of_served.into_iter().filter(|(_, lead)| *lead >= 0);
         Self { hosts: own.map(|(host, _)| host).collect(), routes }
     }
 
     fn has(&self, request: RequestFacts) -> bool {
-        let Some(path) = request.path else { return false };
-        let is_other_host = request.has_whole_url && !self.hosts.contains(&request.host);
-        self.routes.contains(&path.route) && !is_other_host
+        if request.has_whole_url {
+            return self.hosts.contains(&request.host);
+        }
+        request.path.is_some_and(|path| self.routes.contains(&path.route))
     }
 }
 
@@ -87,7 +102,7 @@ impl CountedLines<'_> {
             indices.sort_by_key(|index| left_out[*index].second);
             for index in indices {
                 let fate = self.fate_of(left_out[index], &mut partners);
-                if fate == Fate::Request {
+                if fate.is_counted() {
                     self.failures.push(left_out[index]);
                 }
                 fates.push((index, fate));
@@ -99,7 +114,9 @@ impl CountedLines<'_> {
     fn fate_of(&self, line: RequestLine, partners: &mut Partners) -> Fate {
         let request = line.request;
         if request.direction == Direction::Incoming {
-            if partners.take(line, request.path) {
+            // Behind a router, an application spells a path differently from its access log.
+            let may_be_renamed = request.kind == LineKind::Named;
+            if partners.take(line, request.path) || (may_be_renamed && partners.take(line, None)) {
                 return Fate::Repeat;
             }
             return if request.kind == LineKind::Message { Fate::Call } else { Fate::Uncounted };
@@ -123,7 +140,7 @@ impl CountedLines<'_> {
         let is_own = request.direction == Direction::Unclear
             && request.layer == Layer::Application
             && request.may_be_own_failure;
-        if may_count && is_own { Fate::Request } else { Fate::Call }
+        if may_count && is_own { Fate::LikelyRequest } else { Fate::Call }
     }
 }
 

@@ -45,7 +45,7 @@ impl LineFormat {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PathHash {
     /// The hash of the first segment, which `/items/7` and `/items/:id` share. It is 0 if that is a placeholder.
-    section: u8,
+    pub(super) section: u8,
     /// The hash of all but the digits, which `/items/7` and `/items/12` share.
     pub(super) route: u32,
     digits: u16,

@@ -47,7 +47,7 @@ pub use choice::{Calls, GroupLines, LineGroup, StatusGuesses, choose_requests};
 use counted::Counted;
 pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall, Surplus};
 use jiff::Timestamp;
-pub use left_out::{CountedLines, Fate, SiteRoutes};
+pub use left_out::{CountedLines, SiteRoutes};
 pub use line::{LineFormat, PathHash, RequestLine};
 pub use pairing::find_copied_formats;
 pub use paths::is_in_row;
@@ -105,7 +105,8 @@ pub struct RequestFacts {
     pub is_surely_call: bool,
     /// Whether the line has the address or the agent of a client.
     pub has_client: bool,
-    /// Whether the line has the status 500, with which applications report their own failures.
+    /// Whether the line has the status 500, with which applications report their own failures, and names no
+    /// inner host.
     pub may_be_own_failure: bool,
     /// Whether the line says that there is no response, which is also true at the start of a request.
     pub may_be_start: bool,

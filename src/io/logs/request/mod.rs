@@ -388,9 +388,10 @@ impl<'a> Request<'a> {
         let has_whole_url = self.has_whole_url();
         let url = if has_whole_url { self.target.as_deref() } else { None };
         let host = url.map(target::host_of);
-        let may_be_own_failure = self.status == Some(500);
+        let has_inner_host = host.is_some_and(target::is_inner_host);
+        let is_exception = self.status == Some(500);
         // nginx can pass on the name of its upstream, which an application then takes for its own.
-        let calls_inner_host = host.is_some_and(target::is_inner_host) && !may_be_own_failure;
+        let calls_inner_host = has_inner_host && !is_exception;
         RequestFacts {
             layer: self.layer,
             outcome: self.outcome(),
@@ -403,7 +404,7 @@ impl<'a> Request<'a> {
             host: host.map_or(0, target::hash_host),
             is_surely_call: self.is_surely_call || calls_inner_host,
             has_client: self.has_client(),
-            may_be_own_failure,
+            may_be_own_failure: is_exception && !has_inner_host,
             may_be_start: self.status == Some(0),
             may_be_check: false,
             kind: self.kind,
