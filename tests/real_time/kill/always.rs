@@ -57,7 +57,12 @@ fn is_base_tag(tag: &str) -> bool {
         || CooldownTag::parse("web", tag).is_some()
         || Backoff::parse("web", tag).is_some()
         || tag.starts_with("dropscale-failed:web:")
-        || tag.starts_with("dropscale-series:web:")
+        || is_reservation(tag)
+}
+
+/// Whether an operation writes such a tag depends on how long it waits on the real clock.
+fn is_reservation(tag: &str) -> bool {
+    tag.starts_with("dropscale-series:web:")
 }
 
 /// All droplets of the account.
@@ -247,9 +252,13 @@ impl Checks {
         let is_check = |tag: &String| {
             tag.starts_with("dropscale-check:") && (is_in_operation || old.tags.contains(tag))
         };
-        if !changed_tags
-            .all(|tag| operation(tag).is_some() || is_check(tag) || (tag == TAG && is_in_operation))
-        {
+        let may_change = |tag: &String| {
+            operation(tag).is_some()
+                || is_check(tag)
+                || is_reservation(tag)
+                || (tag == TAG && is_in_operation)
+        };
+        if !changed_tags.all(may_change) {
             return Some("lost or got a tag");
         }
         let is_abandoned = is_in_operation && !new.is_in_operation() && !new.is_attached;
