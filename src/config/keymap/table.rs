@@ -117,7 +117,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         SCALING,
         "remove the selected clone first",
     )
-    .or_called(&["shrink", "decrease", "delete", "destroy", "kill", "terminate"]),
+    .or_called(&["shrink", "decrease", "delete", "destroy", "kill", "terminate", "droplet"]),
     bind("remove", KeyAction::Operate(KeyOperation::Down), &[], SCALING, "remove a droplet"),
     bind(
         "detach",
