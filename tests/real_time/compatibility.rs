@@ -30,7 +30,7 @@ const NAMES: [&str; 5] = [
 
 #[test]
 fn everything_for_the_last_release_still_works() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/versions/b24f8850");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/versions/67e2b675");
     let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
     Theme::load(&folder.join("theme.toml")).unwrap();
 
@@ -189,6 +189,11 @@ fn the_journal_of_b24f8850_is_read_whole() {
 }
 
 #[test]
+fn the_journal_of_67e2b675_is_read_whole() {
+    assert_read_whole(include_str!("../fixtures/versions/67e2b675/state/journal.jsonl"));
+}
+
+#[test]
 fn the_short_journal_of_each_release_is_read_whole() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/versions");
     let mut journals = files_in(&root, "jsonl");
@@ -270,6 +275,13 @@ fn the_history_shows_the_work_records_of_b24f8850() {
 }
 
 #[test]
+fn the_history_shows_the_work_records_of_67e2b675() {
+    let site = with_started_release(include_str!("../fixtures/versions/67e2b675/release.toml"), "");
+
+    site.run("history", 0).says("web-v2").says("reboot").says("web002");
+}
+
+#[test]
 fn the_history_shows_the_caveats_of_a_release_of_694cd97() {
     let site = with_started_release(include_str!("../fixtures/versions/694cd97/release.toml"), "");
 
@@ -330,9 +342,9 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 /// Droplets keep the scripts that were installed on them. Once the probe changes, `servers` has to
 /// test the released one too, as it does with the dispatcher.
 #[test]
-fn the_probe_of_b24f8850_is_the_one_that_the_ssh_tests_run() {
+fn the_probe_of_67e2b675_is_the_one_that_the_ssh_tests_run() {
     assert_eq!(
-        include_str!("../fixtures/versions/b24f8850/probe.sh"),
+        include_str!("../fixtures/versions/67e2b675/probe.sh"),
         include_str!("../../assets/probe.sh")
     );
 }

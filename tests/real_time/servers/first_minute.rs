@@ -52,7 +52,7 @@ impl Workers {
         if key == Key::ReleasedDispatcher {
             workers.0.write(
                 "dropscale-dispatch",
-                include_str!("../../fixtures/versions/b24f8850/dispatch.sh"),
+                include_str!("../../fixtures/versions/67e2b675/dispatch.sh"),
             );
         }
         workers.configure(&Fleet::user(), settings);

@@ -17,7 +17,7 @@ use crate::scaling::late::LATE;
 use crate::support::driving;
 use crate::support::driving::Drive;
 
-const RELEASES: [(&str, &str); 17] = [
+const RELEASES: [(&str, &str); 18] = [
     ("2f7c62e", include_str!("../../fixtures/versions/2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("../../fixtures/versions/b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("../../fixtures/versions/7f3c787/cloud.toml")),
@@ -35,6 +35,7 @@ const RELEASES: [(&str, &str); 17] = [
     ("090c306", include_str!("../../fixtures/versions/090c306/cloud.toml")),
     ("bcbea3b2", include_str!("../../fixtures/versions/bcbea3b2/cloud.toml")),
     ("b24f8850", include_str!("../../fixtures/versions/b24f8850/cloud.toml")),
+    ("67e2b675", include_str!("../../fixtures/versions/67e2b675/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.

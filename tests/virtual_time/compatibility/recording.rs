@@ -73,3 +73,8 @@ fn what_bcbea3b2_has_recorded_is_read_whole() {
 fn what_b24f8850_has_recorded_is_read_whole() {
     assert_eq!(count_samples("b24f8850"), [65, 64, 21, 2]);
 }
+
+#[test]
+fn what_67e2b675_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("67e2b675"), [50, 50, 1]);
+}
