@@ -5,8 +5,8 @@ use strum::VariantArray;
 
 use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    Advice, DropletId, FailedStep, FailureRecord, Member, Observation, Reply, Timing, Work, advise,
-    format_duration, short_list,
+    Advice, DropletId, FailedStep, FailureRecord, KnownRefusal, Member, Observation, Reply, Timing,
+    Work, advise, format_duration, short_list,
 };
 use crate::model::policy::{Decision, ScalingAction};
 use crate::util::advice::dropscale;
@@ -171,7 +171,10 @@ fn advise(record: &FailureRecord) -> Advice {
         Some(Reply::Error { status: 401, .. }) => "create a new token".to_owned(),
         Some(Reply::Error { status: 429 | 500.., .. }) => format!("check {STATUS_PAGE}"),
         Some(Reply::NoResponse) => format!("check the network and {STATUS_PAGE}"),
-        Some(Reply::Error { .. }) => "remove the cause, or ask DigitalOcean's support".to_owned(),
+        Some(Reply::Error { message, .. }) => match KnownRefusal::of(message) {
+            Some(refusal) => refusal.remedy().to_owned(),
+            None => "remove the cause, or ask DigitalOcean's support".to_owned(),
+        },
         None => "look at the droplet in DigitalOcean's control panel".to_owned(),
     };
     match record.work {
@@ -182,5 +185,30 @@ fn advise(record: &FailureRecord) -> Advice {
             )
         }
         Work::Addition | Work::Removal | Work::Release | Work::Upkeep => remedy.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::model::cluster::{FailedAttempt, FailureClass, KNOWN_ANSWERS};
+
+    #[test]
+    fn a_known_refusal_has_its_own_advice_on_every_machine() {
+        for (message, advice) in KNOWN_ANSWERS {
+            let attempt = FailedAttempt {
+                step: FailedStep::Create,
+                class: FailureClass::Refused,
+                droplets: Vec::new(),
+                reply: Some(Reply::Error { status: 422, message: message.to_owned() }),
+            };
+            let now = Timestamp::from_second(1_780_000_000).unwrap();
+            let record =
+                FailureRecord::after(Work::Addition, attempt, None, now, &Timing::default());
+            let read = FailureRecord::parse(&record.tag("web")).unwrap();
+            assert!(advise(&read).plain().contains(advice), "{message}");
+        }
     }
 }

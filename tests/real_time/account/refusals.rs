@@ -27,7 +27,7 @@ async fn a_refusal_has_its_reason_and_only_a_rate_limit_advises_waiting() {
         (429, "You have reached the maximum number of load balancers", "raise it"),
         (429, "Snapshot quota exceeded", "raise it"),
         (429, "You are rate-limited", "Wait a few minutes"),
-        (422, "The name billing-api is taken", "names a setting"),
+        (422, "The name billing-api is taken", "Remove the cause"),
     ] {
         let body = json!({ "message": message }).to_string();
         let server = Server::start(move |_, _| with_headers(status, "", body.as_bytes()));

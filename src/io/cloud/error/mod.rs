@@ -11,7 +11,8 @@ use std::time::Duration;
 pub(super) use reason::Reason;
 
 use super::authorities::advise_on_certificates;
-use crate::model::cluster::{FailureClass, Reply, seconds_left};
+use crate::model::cluster::{FailureClass, KnownRefusal, Reply, seconds_left};
+use crate::util::text::capitalize;
 
 const SETTLE_BILL: &str =
     "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
@@ -130,6 +131,23 @@ impl CloudError {
         !self.is_not_found() && !self.is_transient() && self.reason().blocks_account()
     }
 
+    /// Returns the cause of a refusal that real accounts are known to get.
+    pub(crate) fn known_refusal(&self) -> Option<KnownRefusal> {
+        if self.kind != CloudErrorKind::Rejected || self.status.is_none() {
+            return None;
+        }
+        KnownRefusal::of(&self.message)
+    }
+
+    /// Returns true if DigitalOcean has refused a write, and we don't know what helps against it.
+    pub(crate) fn is_unforeseen_refusal(&self) -> bool {
+        self.kind == CloudErrorKind::Rejected
+            && self.status.is_some_and(|status| status != 403)
+            && !self.request.starts_with("GET ")
+            && !self.is_account_blocked()
+            && self.known_refusal().is_none()
+    }
+
     fn reason(&self) -> Reason {
         // Without a response, the message is not DigitalOcean's.
         if self.status.is_none() { Reason::Standard } else { Reason::of(&self.message) }
@@ -198,6 +216,10 @@ impl CloudError {
             return advice.clone();
         }
 
+        if let Some(refusal) = self.known_refusal() {
+            return capitalize(refusal.remedy());
+        }
+
         let advice = match &self.kind {
             CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
                 return format!("Try again in {}s", seconds_left(*wait));
@@ -222,13 +244,11 @@ impl CloudError {
                 "Set `fallback_sizes` in the configuration to try others"
             }
             CloudErrorKind::Rejected if self.status == Some(403) => ASK_SUPPORT,
-            CloudErrorKind::Rejected if self.reason() == Reason::NoRootPassword => {
-                "Set `clone.ssh_keys = [\"ID\"]` for the cluster, with an ID from `doctl compute \
-                 ssh-key list`"
-            }
-            CloudErrorKind::Rejected => {
+            // The settings only determine what a new droplet is like.
+            CloudErrorKind::Rejected if self.request == "POST /v2/droplets" => {
                 "If the message names a setting, correct it in the configuration"
             }
+            CloudErrorKind::Rejected => "Remove the cause, or ask DigitalOcean's support",
             CloudErrorKind::Unreachable if self.request == NO_REQUEST => {
                 return advise_on_certificates();
             }
@@ -317,6 +337,20 @@ mod tests {
             "DigitalOcean is not available: Service Unavailable (HTTP 503). This usually passes \
              within minutes"
         );
+    }
+
+    #[test]
+    fn each_known_refusal_has_its_own_advice() {
+        let refused = |message| CloudError {
+            request: "POST /v2/droplets".to_owned(),
+            ..error(CloudErrorKind::Rejected, 422, message)
+        };
+        for (message, advice) in crate::model::cluster::KNOWN_ANSWERS {
+            let error = refused(message);
+            assert!(error.advice().contains(advice), "{}", error.explain());
+            assert!(!error.is_unforeseen_refusal(), "{message}");
+        }
+        assert!(refused("Something new").is_unforeseen_refusal());
     }
 
     #[test]

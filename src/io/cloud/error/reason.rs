@@ -26,7 +26,6 @@ pub(crate) enum Reason {
     RateLimit,
     Quota,
     Permission,
-    NoRootPassword,
     Other,
 }
 
@@ -41,9 +40,6 @@ impl Reason {
         let padded = format!(" {words} ");
         let says =
             |phrases: &[&str]| phrases.iter().any(|phrase| padded.contains(&format!(" {phrase} ")));
-        if says(&["not use root passwords"]) {
-            return Self::NoRootPassword;
-        }
         if says(&["scope", "scopes", "required permission"]) {
             return Self::Permission;
         }
