@@ -232,6 +232,12 @@ pub(crate) fn locale(variable: impl Fn(&str) -> Option<String>) -> Option<String
     ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set)
 }
 
+/// Returns the key by which names are sorted, so that web999 comes before web1000.
+pub(crate) fn name_sort_key(name: &str) -> String {
+    let (word, number) = name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+    format!("{word}{number:0>20}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

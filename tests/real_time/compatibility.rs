@@ -263,7 +263,8 @@ fn a_base_droplet_that_bcbea3b2_has_retired_stays_out_while_the_cluster_grows() 
     site.run("history", 0).says("web-v2").says("reboot").says("web004");
     site.run("up --yes", 0);
     assert_eq!(site.versions()[1], "web-v2");
-    assert_eq!(site.api.members(), ["web001", "web002"]);
+    // The records of that version name web002 to web004.
+    assert_eq!(site.api.members(), ["web001", "web005"]);
     assert_eq!(site.api.tags("base", "dropscale-retired").len(), 1);
 }
 

@@ -15,7 +15,7 @@ mod release;
 mod resources;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub(crate) use account::allowance::Allowance;
@@ -53,6 +53,7 @@ pub(crate) use resources::read::ReadError;
 use resources::resolve::NameCache;
 pub use resources::resolve::find_image;
 pub(crate) use resources::unwritten::UnwrittenTags;
+use resources::used_numbers::UsedNumbers;
 
 use self::metrics::own;
 use crate::config::ReloadedSettings;
@@ -91,6 +92,8 @@ pub struct Observer {
     selection: MetricSelection,
     names: NameCache,
     tags: AccountTags,
+    /// The numbers of the clones that this observer and its forks have seen or found in records.
+    used_numbers: Arc<Mutex<UsedNumbers>>,
     base: Option<DropletId>,
     /// Whether the list of droplets may take several requests. At first that is unknown.
     is_large: bool,
@@ -142,6 +145,7 @@ impl Observer {
             memory: MemoryTotals::default(),
             names: NameCache::default(),
             tags: AccountTags::default(),
+            used_numbers: Arc::default(),
             base: None,
             is_large: true,
             next_legacy_search: None,
@@ -176,6 +180,7 @@ impl Observer {
             samples: Box::default(),
             names: self.names.fork(),
             tags: self.tags.clone(),
+            used_numbers: Arc::clone(&self.used_numbers),
             base: self.base,
             requests: Arc::default(),
             memory: MemoryTotals::default(),

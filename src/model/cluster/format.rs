@@ -4,18 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use super::Observation;
-use crate::util::text::capitalize;
+use crate::util::text::{capitalize, name_sort_key};
 
 /// Lists up to three names in their order, or the first two and the last one:
 /// `web146, web147 … web299`.
 pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
     let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
-    names.sort_by_cached_key(|name| {
-        // Otherwise web1000 would come before web999.
-        let (word, number) =
-            name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
-        format!("{word}{number:0>20}")
-    });
+    names.sort_by_cached_key(|name| name_sort_key(name));
     match &names[..] {
         [first, second, _, .., last] => format!("{first}, {second} … {last}"),
         few => few.join(", "),

@@ -1,5 +1,6 @@
-//! Names of clones: `<prefix><number>` with at least three digits. A new clone gets the lowest free
-//! number.
+//! Names of clones: `<prefix><number>` with at least three digits. A new clone gets the lowest
+//! number that has not been used in the last day, so that a name on the screen means one droplet.
+//! Records do not name every droplet, so a name can still repeat, and only IDs identify a clone.
 
 use std::collections::BTreeSet;
 
@@ -50,13 +51,14 @@ pub fn clone_number(prefix: &str, name: &str) -> Option<u32> {
     digits.parse().ok()
 }
 
-/// Returns the names that are not taken, with the lowest numbers first.
+/// Returns the names that are neither taken nor recently used, with the lowest numbers first.
 pub fn free_clone_names<'a>(
     prefix: &str,
     taken: impl IntoIterator<Item = &'a str>,
+    recently_used: &BTreeSet<u32>,
 ) -> impl Iterator<Item = String> {
-    let used: BTreeSet<u32> =
-        taken.into_iter().filter_map(|name| clone_number(prefix, name)).collect();
+    let mut used = recently_used.clone();
+    used.extend(taken.into_iter().filter_map(|name| clone_number(prefix, name)));
     (1..=u32::MAX)
         .filter(move |number| !used.contains(number))
         .map(move |number| format!("{prefix}{number:03}"))
@@ -68,15 +70,23 @@ mod tests {
 
     #[test]
     fn a_gap_in_the_names_is_filled() {
+        let none = BTreeSet::new();
         let free = |taken: &[&'static str]| {
-            free_clone_names("web", taken.iter().copied()).take(2).collect::<Vec<_>>()
+            free_clone_names("web", taken.iter().copied(), &none).take(2).collect::<Vec<_>>()
         };
         assert_eq!(free(&["base", "web001", "web003"]), ["web002", "web004"]);
         assert_eq!(free(&["web1", "web002"]), ["web003", "web004"]);
         assert_eq!(free(&[]), ["web001", "web002"]);
         let free: Vec<String> =
-            free_clone_names("web-", ["web-01", "web003", "web-x-2"]).take(2).collect();
+            free_clone_names("web-", ["web-01", "web003", "web-x-2"], &none).take(2).collect();
         assert_eq!(free, ["web-002", "web-003"]);
+    }
+
+    #[test]
+    fn numbers_go_on_beyond_999() {
+        let used = (1..=998).collect();
+        let free: Vec<String> = free_clone_names("web", ["web1000"], &used).take(2).collect();
+        assert_eq!(free, ["web999", "web1001"]);
     }
 
     #[test]

@@ -245,7 +245,7 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
         assert!(!was_attached.load(Ordering::Relaxed), "it never got requests");
         let (code, document) = up_with_check(
             &api,
-            "test $DROPSCALE_DROPLET = web002 -a -n \"$DROPSCALE_PRIVATE_IP\"",
+            "test $DROPSCALE_DROPLET = web003 -a -n \"$DROPSCALE_PRIVATE_IP\"",
             super::AMPLE_TIME,
         );
         assert!(code == 0 && is_attached(), "{document}");

@@ -85,8 +85,8 @@ fn without_room_replace_says_that_it_removes_first() {
     let path = config(home.path(), "max = 3");
     let (code, shown) = in_terminal(&api.url, &["--config", &path, "replace", "web001"], "y\n");
     assert!(code == 0 && shown.contains("web001 is removed first"), "{shown}");
-    assert!(shown.contains("web001 was replaced by a new clone with the same name"), "{shown}");
-    assert_eq!(api.members(), ["base", "web002", "web001"]);
+    assert!(shown.contains("web001 was replaced by web003"), "{shown}");
+    assert_eq!(api.members(), ["base", "web002", "web003"]);
 }
 
 #[test]

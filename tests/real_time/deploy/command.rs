@@ -168,14 +168,14 @@ fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
 #[ignore = "slow: .ci/run runs it"]
 fn what_terraform_undoes_is_reported_and_put_back() {
     let site = Site::new(1, "");
-    for line in ["deploy a --yes", "scale 4 --yes", "detach web003 --yes", "pause 1h"] {
+    for line in ["deploy a --yes", "scale 4 --yes", "detach web004 --yes", "pause 1h"] {
         site.run(line, 0);
     }
     let (base, tags) = (site.api.id("base"), site.api.tags("base", "dropscale"));
     for tag in &tags {
         site.api.world.with(|world| world.untag_droplet(tag, base).unwrap());
     }
-    for id in ["web001", "web002"].map(|name| site.api.id(name)) {
+    for id in ["web002", "web003"].map(|name| site.api.id(name)) {
         site.api.world.with(|world| world.detach_by_hand(id));
     }
     site.run("status -o text", 0)
@@ -187,7 +187,7 @@ fn what_terraform_undoes_is_reported_and_put_back() {
     for line in ["attach --all --yes", "attach --all --yes", "resume"] {
         site.run(line, 0);
     }
-    assert_eq!(site.api.members(), ["base", "web002", "web001"]);
+    assert_eq!(site.api.members(), ["base", "web002", "web003"]);
     assert!(!site.run("status", 0).text.contains("lost"));
 }
 

@@ -3,7 +3,7 @@
 # Needs HERE, BINARY and SITE, and works in /run/test.
 
 API=http://127.0.0.1:8080
-declare -A ADDRESS=([web-1]=10.77.0.2 [web001]=10.77.0.3 [web002]=10.77.0.4)
+declare -A ADDRESS=([web-1]=10.77.0.2 [web001]=10.77.0.3 [web002]=10.77.0.4 [web003]=10.77.0.5)
 
 api() {
   curl -fsS -H "Authorization: Bearer $DIGITALOCEAN_ACCESS_TOKEN" "$API/v2/$1" | jq -r "$2"
@@ -52,7 +52,7 @@ create_disk() (
   cp -a /etc/cron.d/{certbot,php} etc/cron.d
   ln -s /lib/systemd/system/{certbot,phpsessionclean}.timer etc/systemd/system/timers.target.wants
   sed 's/:x:/:*:/' /etc/passwd > etc/passwd
-  echo '127.0.0.1 localhost web-1 web001 web002' > etc/hosts
+  echo '127.0.0.1 localhost web-1 web001 web002 web003' > etc/hosts
   touch etc/fstab etc/ssh/sshd_config
 
   ssh-keygen -q -t ed25519 -N '' -f etc/ssh/ssh_host_ed25519_key

@@ -387,7 +387,7 @@ async fn an_addition_that_steps_aside_reads_as_one_addition() {
     let text = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
     let (_, after) = text.split_once("Taking web002 out").unwrap();
     assert!(
-        after.contains("▲ Added web001 (6 → 7)") && after.contains("Healthy  6 droplets"),
+        after.contains("▲ Added web011 (6 → 7)") && after.contains("Healthy  6 droplets"),
         "{after}"
     );
     for words in ["Resuming", "Recovery", "Scale-up finished"] {

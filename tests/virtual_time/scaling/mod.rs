@@ -19,6 +19,7 @@ pub mod late;
 mod lease;
 mod like_the_base;
 mod limits;
+mod names;
 mod new_clone;
 mod one_droplet;
 mod operations;

@@ -237,8 +237,7 @@ async fn a_failing_clone_is_replaced_if_that_is_configured() {
     let (_, operation) = auto(&bench).await;
     assert_eq!(operation.map(|operation| operation.kind), Some(Kind::Down));
     auto_for_an_hour(&bench).await;
-    assert_eq!(bench.names(), ["web001", "web002"]);
-    assert_ne!(id(&bench, "web001"), sick);
+    assert_eq!(bench.names(), ["web002", "web003"]);
 }
 
 /// Scales down by itself, and does something as soon as this phase has started.

@@ -270,7 +270,7 @@ async fn a_machine_without_the_setting_attaches_no_clone() {
     bench.world.with(|world| world.delete_tag("dropscale:prepare:web:600")).unwrap();
     bench.run(Change::Recover).await;
     assert_eq!((bench.names().len(), runs.lock().unwrap().violations.len()), (0, 0));
-    assert_eq!(text(&bench.up().await), "web001 is serving");
+    assert_eq!(text(&bench.up().await), "web002 is serving");
 }
 
 /// Passes on only what the trait requires.

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
+use super::used_numbers::UsedNumbers;
 use crate::io::cloud::{Cloud, CloudError, ConsistentCloud, TagSummary};
 use crate::model::cluster::{
     ClusterSpec, Droplet, Lock, Nonce, Observation, ScalingRecord, Sign, Tag, WorkRecord, elapsed,
@@ -151,6 +152,16 @@ impl AccountTags {
 
     pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {
         &self.records
+    }
+
+    /// Notes the names that the records contain.
+    pub fn note_names(&self, used: &mut UsedNumbers, prefix: &str) {
+        for record in self.records.iter() {
+            used.note_scaling(prefix, record);
+        }
+        for record in self.work.iter().chain(self.scaling_work.iter()) {
+            used.note_work(prefix, record);
+        }
     }
 
     /// Adds work records to the known ones. Those stay, because a late list can lack them.

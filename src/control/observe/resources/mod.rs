@@ -12,3 +12,4 @@ mod preparation;
 pub(super) mod read;
 pub(super) mod resolve;
 pub(super) mod unwritten;
+pub(super) mod used_numbers;

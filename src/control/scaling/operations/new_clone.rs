@@ -14,7 +14,7 @@ pub(super) fn unused_names(
 ) -> Vec<String> {
     let members = observation.members.iter().map(|member| member.droplet.name.as_str());
     let taken = members.chain([spec.base_droplet.as_str()]);
-    free_clone_names(&spec.clone_prefix, taken).take(count).collect()
+    free_clone_names(&spec.clone_prefix, taken, &observation.used_numbers).take(count).collect()
 }
 
 /// The droplet that scaling up creates: like the base droplet, except for what is configured.

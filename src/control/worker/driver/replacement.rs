@@ -137,9 +137,6 @@ impl Replacement {
                 let detach = advice::command(["detach", &new.id.to_string()]);
                 (state, advise!("To take it out, run {}", detach))
             }
-            (Some(new), true) if new.name == *old => {
-                return format!("{old} was replaced by a new clone with the same name").into();
-            }
             (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
             (None, true) if self.only_deletes => return format!("{old} was deleted").into(),
             (None, false) if self.is_undone() => {

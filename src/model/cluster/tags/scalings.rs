@@ -14,7 +14,9 @@ use serde::{Serialize, Serializer};
 use super::fields::{host_label, name_droplets, name_label, parse_name, parse_unix_seconds};
 use super::scaling_reason::{ScalingReason, describe_word};
 use super::table::SCALING_RECORD;
-use crate::model::cluster::{Busy, Droplet, Metric, Nonce, Tag, TagValue, Verb, elapsed};
+use crate::model::cluster::{
+    Busy, Droplet, Metric, Nonce, Tag, TagValue, Verb, elapsed, short_list,
+};
 use crate::util::amount::plural;
 
 /// How long a record of scaling or other work is kept.
@@ -241,11 +243,7 @@ impl ScalingRecord {
         let count = self.to.abs_diff(self.from);
         match &self.droplets[..] {
             [] => plural(count, "droplet"),
-            all if all.len() == count && count <= MAX_NAMES => {
-                let mut names = all.to_vec();
-                names.sort();
-                names.join(", ")
-            }
+            all if all.len() == count && count <= MAX_NAMES => short_list(all, String::clone),
             [first, ..] => name_droplets(first, count),
         }
     }

@@ -12,7 +12,7 @@ use crate::tui::status::figures::Figures;
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 use crate::tui::widgets::live::level;
-use crate::util::text::contains_ignoring_case;
+use crate::util::text::{contains_ignoring_case, name_sort_key};
 
 /// Returns the droplets that match the filter. In the past, these are the droplets of that moment.
 pub(super) fn listed<'a>(context: &'a Context<'a>) -> Vec<&'a Member> {
@@ -92,7 +92,7 @@ enum SortKey {
 impl SortKey {
     fn new(member: &Member, column: Column, context: &Context, outliers: &Outliers) -> Self {
         match column {
-            Column::Name => Self::Text(member.droplet.name.to_lowercase()),
+            Column::Name => Self::Text(name_sort_key(&member.droplet.name.to_lowercase())),
             Column::Version => Self::Text(version(member, context).unwrap_or_default()),
             Column::Program => Self::Text(
                 busiest_program(member, context).map_or_default(|program| program.name.to_string()),

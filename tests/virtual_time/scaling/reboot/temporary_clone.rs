@@ -47,7 +47,7 @@ async fn it_is_removed_although_another_clone_is_newer() {
 async fn a_later_clone_with_its_name_stays() {
     let (bench, _) = add_and_remove(async |bench| {
         bench.down().await;
-        bench.up().await;
+        bench.make_clone("web002", &[]);
     })
     .await;
     assert_eq!(bench.names(), ["web001", "web002"]);
