@@ -316,7 +316,10 @@ pub fn patient_client(options: ClientOptions, console: Console) -> Result<Client
 
 impl WaitListener for Console {
     fn wait_for_limit(&self, wait: Duration) {
-        self.warn(&format!("the token's requests are used up. Waiting {}s", seconds_left(wait)));
+        self.warn(&format!(
+            "this minute's API requests are used up. Waiting {}s",
+            seconds_left(wait)
+        ));
     }
 
     fn start_request(&self) -> Box<dyn Send> {

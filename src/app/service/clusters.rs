@@ -169,7 +169,9 @@ impl<'a> Clusters<'a> {
     fn start_one(&self, config: &Arc<Config>) -> Arc<Running> {
         let session = self.session;
         let setup = self.setup(config);
-        let handle = worker::start(Arc::clone(&session.client), session.final_logs.clone(), setup);
+        let client = Arc::clone(&session.client);
+        let hooks = session.final_logs.clone();
+        let handle = worker::start_with_cache(client, hooks, setup, session.shared_cache());
 
         let with_snapshots = false;
         let reviews =
