@@ -22,6 +22,7 @@ use crate::control::worker::{
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{ClusterSpec, elapsed};
 use crate::model::findings::Notice;
+use crate::model::policy::ScalingMode;
 
 /// How long operations may take to release their locks when the service stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -89,6 +90,17 @@ impl Running {
         !self.config.cluster().needs_restart_for(config.cluster())
             && self.config.read_only == config.read_only
             && self.config.ssh == config.ssh
+    }
+
+    /// Returns true if a control loop with this configuration scales the same droplets.
+    fn is_still_scaled_with(&self, config: &Config) -> bool {
+        let old = &self.config.cluster().spec;
+        let new = &config.cluster().spec;
+        old.tag == new.tag
+            && old.clone_prefix == new.clone_prefix
+            && old.base_droplet == new.base_droplet
+            && !config.read_only
+            && config.cluster().policy.mode != ScalingMode::Advise
     }
 }
 
@@ -159,7 +171,14 @@ impl<'a> Clusters<'a> {
             return;
         }
 
-        join_all(ended.iter().map(|cluster| cluster.handle.stop(STOP_TIMEOUT))).await;
+        let end = async |cluster: &Arc<Running>| {
+            if missing.iter().any(|config| cluster.is_still_scaled_with(config)) {
+                cluster.handle.hand_over(STOP_TIMEOUT).await;
+            } else {
+                cluster.handle.stop(STOP_TIMEOUT).await;
+            }
+        };
+        join_all(ended.iter().map(end)).await;
         for config in missing {
             kept.push(self.start_one(config));
         }

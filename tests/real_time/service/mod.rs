@@ -400,6 +400,34 @@ fn a_changed_configuration_applies_by_itself() {
 }
 
 #[test]
+fn a_reload_only_announces_a_stop_if_the_service_no_longer_scales() {
+    let api = Api::new(0, 0.05);
+    let has_heartbeat = |part: &str| {
+        let is_wanted = |tag: &String| tag.starts_with("dropscale-seen:") && tag.contains(part);
+        api.world.with(|world| world.droplets().any(|droplet| droplet.tags.iter().any(is_wanted)))
+    };
+    api.world.with(dropscale::simulator::World::keep_log);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    poll::until("heartbeat", || has_heartbeat(":on:1:"));
+    let path = service.home.path().join("config.toml");
+    let config = fs::read_to_string(&path).unwrap();
+
+    fs::write(&path, config.replace("tag = 'web'", "tag = 'web'\nmin = 2")).unwrap();
+    service.signal(Signal::HUP);
+    service.wait_for("Scale-up finished");
+    poll::until("new heartbeat", || has_heartbeat(":on:2:"));
+    let requests = api.world.with(|world| format!("{:?}", world.log()));
+    assert!(requests.contains(":on:2:") && !requests.contains(":off:"), "{requests}");
+    let log = format!("{:?}", service.seen);
+    assert!(!log.contains("other limits") && !log.contains(" keeps "), "{log}");
+
+    fs::write(&path, config.replace("tag = 'web'", "tag = 'web'\nmode = 'advise'")).unwrap();
+    service.signal(Signal::HUP);
+    poll::until("announced stop", || has_heartbeat(":off:"));
+    service.stop();
+}
+
+#[test]
 fn a_reload_gives_a_running_control_loop_its_new_hook() {
     let api = Api::new(0, 0.05);
     let mut service = Service::start(&api, &cluster("web", "web"), &[]);

@@ -14,10 +14,13 @@ use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::session::Session;
 use crate::control::worker::{Autoscaling, Controller, Evaluation};
 use crate::model::cluster::advise;
-use crate::model::policy::Refusal;
+use crate::model::policy::{Refusal, ScalingMode};
 
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
+    controller.is_scaler = !session.dry_run
+        && !session.config.read_only
+        && session.policy().mode != ScalingMode::Advise;
     let evaluation = controller.evaluate().await?;
     let run = AutoRun::new(evaluation, controller, session, console).await?;
     console.show(|| run.document(session), || run.text(session, console))?;

@@ -100,9 +100,17 @@ pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
     stop: DropGuard,
+    handed_over: CancellationToken,
 }
 
 impl Handle {
+    /// Like [`Self::stop`], for a control loop that another one replaces. Other machines are not
+    /// told that this one has stopped scaling.
+    pub async fn hand_over(&self, longest: Duration) {
+        self.handed_over.cancel();
+        self.stop(longest).await;
+    }
+
     /// Ends the control loop, and waits for at most `longest`. A running operation releases its
     /// lock, so that another process can resume it immediately.
     pub async fn stop(&self, longest: Duration) {
@@ -134,6 +142,8 @@ pub(super) struct Shared {
     pub refusal: Option<Refusal>,
     /// Cancelled when the control loop ends.
     pub stopped: CancellationToken,
+    /// Cancelled before `stopped`, if another control loop of this process goes on scaling.
+    pub handed_over: CancellationToken,
 }
 
 impl Shared {
@@ -186,6 +196,7 @@ pub(crate) fn start_with_cache(
 ) -> Handle {
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
+    let handed_over = CancellationToken::new();
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
     let initial = initial_app_state(&*cloud, &setup, refusal.as_ref());
     let (publisher, state) = watch::channel(Arc::new(initial));
@@ -202,6 +213,7 @@ pub(crate) fn start_with_cache(
         cache,
         refusal,
         stopped: stopped.clone(),
+        handed_over: handed_over.clone(),
     });
 
     let account = setup.account.map(|account| spawn_account_task(&shared, account, setup.focus));
@@ -214,7 +226,7 @@ pub(crate) fn start_with_cache(
 
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     tokio::spawn(forward(received, tasks, account, stopped));
-    Handle { state, commands, stop }
+    Handle { state, commands, stop, handed_over }
 }
 
 /// During startup, publishes whether requests are waiting for the API's rate limit. This ends once

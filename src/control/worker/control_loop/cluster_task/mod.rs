@@ -261,12 +261,7 @@ impl<'a> ClusterTask<'a> {
                 biased;
                 command = self.persistent.commands.recv() => {
                     let Some(command) = command else {
-                        self.give_up_queue(Cancellation::Exit);
-                        let announcement = self.announce(Autoscaling::Off);
-                        tokio::join!(announcement, async {
-                            self.finish_brief_work().await;
-                            self.follow_series_to_end().await;
-                        });
+                        self.exit().await;
                         return None;
                     };
                     self.handle_command(command);
@@ -290,6 +285,18 @@ impl<'a> ClusterTask<'a> {
                 Some(()) = OptionFuture::from(detail_due.map(sleep_until)) => self.fetch_detail(),
             }
         }
+    }
+
+    async fn exit(&mut self) {
+        self.give_up_queue(Cancellation::Exit);
+        let mut announcement = None;
+        if !self.shared.handed_over.is_cancelled() {
+            announcement = Some(self.announce(Autoscaling::Off));
+        }
+        tokio::join!(OptionFuture::from(announcement), async {
+            self.finish_brief_work().await;
+            self.follow_series_to_end().await;
+        });
     }
 
     fn handle_command(&mut self, command: Command) {
@@ -403,6 +410,7 @@ impl<'a> ClusterTask<'a> {
         self.must_refresh = false;
         self.refresh_started = Instant::now();
 
+        controller.is_scaler = self.may_scale();
         controller.live = self.fast_path.as_ref().and_then(|fast_path| fast_path.latest.clone());
         controller.show(&self.wanted_metrics(), self.history_range);
         if mem::take(&mut self.must_clear_name_cache) {
