@@ -61,6 +61,7 @@ pub(crate) use permissions::warn_if_readable;
 pub use problem::Origin;
 pub(crate) use problem::{ConfigError, ConfigErrors};
 pub use reload::ReloadedSettings;
+pub(crate) use reload::describe_waiting_settings;
 pub use token::token;
 pub(crate) use token::{Token, TokenError, team_warning};
 pub(crate) use variables::VariableSettings;

@@ -2,13 +2,31 @@
 //!
 //! Most settings wait until the cluster's operations have ended, and then restart its task. Those
 //! in [`reload_clone_spec`] and [`reload_policy`] also reach running work, and need no restart.
+//! Those in [`reload_limits`] apply to all decisions and new operations until the restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ClusterConfig;
+use super::problem::Origin;
 use crate::model::cluster::{CloneSpec, ClusterSpec, HookCommand};
 use crate::model::policy::Policy;
+
+/// The names of the settings that [`reload_limits`], [`reload_policy`] and [`reload_clone_spec`]
+/// always apply, and of one that only counts at the start.
+const NEVER_WAITING: [&str; 11] = [
+    "min",
+    "max",
+    "schedule",
+    "time_zone",
+    "max_monthly_cost",
+    "record",
+    "scale_on_errors",
+    "release.keep_snapshots",
+    "clone.prepare",
+    "clone.prepare_timeout",
+    "auto",
+];
 
 /// The clusters as they were last reloaded, shared between all clones of this value. Running work
 /// asks it at each use of a setting that applies at once.
@@ -60,7 +78,10 @@ impl ReloadedSettings {
     /// Returns a cluster's policy with the settings that apply now.
     pub fn policy(&self, spec: &ClusterSpec, policy: &Policy) -> Policy {
         match self.lock().get(&spec.name) {
-            Some(new) => reload_policy(policy, &new.config.policy),
+            Some(new) => {
+                let new = &new.config.policy;
+                reload_limits(&reload_policy(policy, new), new)
+            }
             None => policy.clone(),
         }
     }
@@ -86,6 +107,55 @@ impl ClusterConfig {
             || reload_policy(&self.policy, &new.policy) != *new.policy
             || programs(old_clone) != programs(new_clone)
     }
+
+    /// Returns the names of the settings that `new` changes, and that only apply once the running
+    /// work has ended.
+    pub(crate) fn waiting_settings(&self, new: &Self) -> BTreeSet<String> {
+        // A default only changes because of another setting, which is named instead.
+        let all = self.settings.iter().chain(&new.settings);
+        let written = all.filter(|setting| setting.origin != Origin::Default);
+        let mut keys: BTreeSet<&str> = written.map(|setting| setting.key.as_str()).collect();
+        keys.retain(|key| self.value_of(key) != new.value_of(key) && !NEVER_WAITING.contains(key));
+
+        // The text of these settings does not tell whether they wait.
+        let applied = ClusterSpec {
+            clone: reload_clone_spec(&self.spec.clone, &new.spec.clone),
+            ..ClusterSpec::clone(&self.spec)
+        };
+        let wanted = &new.spec;
+        for (key, waits) in [
+            ("clone.check", applied.clone.check != wanted.clone.check),
+            ("clone.drain", applied.clone.drain != wanted.clone.drain),
+            ("clone.user_data_file", applied.clone.user_data != wanted.clone.user_data),
+            ("tag", applied.tag != wanted.tag),
+            ("clone_prefix", applied.clone_prefix != wanted.clone_prefix),
+            ("base_droplet", applied.base_droplet != wanted.base_droplet),
+            ("load_balancer", applied.load_balancer != wanted.load_balancer),
+        ] {
+            if waits {
+                keys.insert(key);
+            } else {
+                keys.remove(key);
+            }
+        }
+        keys.into_iter().map(str::to_owned).collect()
+    }
+
+    fn value_of(&self, key: &str) -> Option<&str> {
+        let setting = self.settings.iter().find(|setting| setting.key == key)?;
+        Some(&setting.value)
+    }
+}
+
+/// Says which changed settings wait for the end of some work, such as "the running operation".
+pub(crate) fn describe_waiting_settings(settings: &BTreeSet<String>, work: &str) -> String {
+    let names: Vec<String> = settings.iter().map(|key| format!("`{key}`")).collect();
+    let verb = if names.len() == 1 { "waits" } else { "wait" };
+    format!(
+        "The configuration has changed. {} {verb} until {work} has ended, and all other settings \
+         apply now",
+        names.join(", ")
+    )
 }
 
 fn reload_clone_spec(old: &CloneSpec, new: &CloneSpec) -> CloneSpec {
@@ -112,6 +182,16 @@ fn reload_policy(old: &Policy, new: &Policy) -> Policy {
         records: new.records,
         scales_on_errors: new.scales_on_errors,
         snapshots: new.snapshots.clone(),
+        ..old.clone()
+    }
+}
+
+fn reload_limits(old: &Policy, new: &Policy) -> Policy {
+    Policy {
+        min: new.min,
+        max: new.max,
+        schedule: new.schedule.clone(),
+        max_monthly_cost: new.max_monthly_cost,
         ..old.clone()
     }
 }
@@ -150,6 +230,37 @@ mod tests {
                 newest = version.or(newest);
                 prop_assert_eq!(&reloaded.clone_spec(&started_with.spec), &cluster(newest).spec.clone);
             }
+        }
+    }
+
+    #[test]
+    fn exactly_the_settings_that_do_not_apply_at_once_are_said_to_wait() {
+        let with = |line: &str| {
+            let text = format!(
+                "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\n\
+                 clone_prefix = 'web'\nload_balancer = 'lb'\n{line}"
+            );
+            parse_str(&text, "config.toml").unwrap().cluster().clone()
+        };
+        let old = with("");
+        for (line, waiting) in [
+            ("min = 2\nmax = 9\nmax_monthly_cost = 90", ""),
+            ("time_zone = 'Asia/Tokyo'\nschedule = [{ at = 'Mon-Fri 08:00', min = 2 }]", ""),
+            ("record = true\nscale_on_errors = false\nrelease.keep_snapshots = 7", ""),
+            ("clone.prepare = 'true'\nclone.prepare_timeout = '7m'", ""),
+            ("clone.check = { ssh = 'true' }", ""),
+            ("clone.check = 'true'", "clone.check"),
+            ("max = 9\ntarget.cpu = 41", "target.cpu"),
+            ("max_step = 2\nclone.size = 'c-2'", "clone.size max_step"),
+        ] {
+            let new = with(line);
+            assert_eq!(Vec::from_iter(old.waiting_settings(&new)).join(" "), waiting, "{line}");
+
+            let reloaded = ReloadedSettings::default();
+            reloaded.update(std::slice::from_ref(&new));
+            let is_applied = reloaded.policy(&old.spec, &old.policy) == *new.policy
+                && reloaded.clone_spec(&old.spec) == new.spec.clone;
+            assert_eq!(is_applied, waiting.is_empty(), "{line}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! The clusters that are served. Each has a control loop of its own, so that a new configuration
 //! only restarts what it changes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -183,6 +184,25 @@ impl<'a> Clusters<'a> {
             kept.push(self.start_one(config));
         }
         self.running.send_replace(kept);
+    }
+
+    /// Returns each cluster whose operation delays a part of the configuration, with the names of
+    /// those settings.
+    pub fn waiting_settings(&self) -> Vec<(String, BTreeSet<String>)> {
+        let mut all = Vec::new();
+        for cluster in self.running.borrow().iter().filter(|cluster| cluster.is_operating()) {
+            let is_same = |config: &&Arc<Config>| config.cluster().spec.name == cluster.name();
+            let Some(wanted) = self.wanted.iter().find(is_same) else { continue };
+
+            let mut settings = cluster.config.cluster().waiting_settings(wanted.cluster());
+            if cluster.config.read_only != wanted.read_only {
+                settings.insert("read_only".to_owned());
+            }
+            if !settings.is_empty() {
+                all.push((cluster.name().to_owned(), settings));
+            }
+        }
+        all
     }
 
     fn start_one(&self, config: &Arc<Config>) -> Arc<Running> {

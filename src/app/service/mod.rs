@@ -52,7 +52,7 @@ use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::token_expiry::expiry_warning;
-use crate::config::{AlertEvent, Config, Environment, Flags};
+use crate::config::{AlertEvent, Config, Environment, Flags, describe_waiting_settings};
 use crate::model::cluster::{advise, short_list};
 
 /// How often the control loops are checked.
@@ -170,6 +170,7 @@ impl<'a> Service<'a> {
             }
             tracing::info!("Reloaded the configuration");
             self.apply(loaded);
+            self.report_waiting_settings();
         }
         supervisor::notify("READY=1");
     }
@@ -202,10 +203,20 @@ impl<'a> Service<'a> {
             || loaded.notify != self.config.notify
             || loaded.read_only != self.config.read_only
             || loaded.ssh != self.config.ssh;
-        if has_effect {
+        self.apply(loaded);
+        if has_effect && !self.report_waiting_settings() {
             tracing::info!("The changed configuration applies now");
         }
-        self.apply(loaded);
+    }
+
+    /// Logs the settings that wait for the end of an operation. Returns true if there are any.
+    fn report_waiting_settings(&self) -> bool {
+        let waiting = self.clusters.waiting_settings();
+        for (cluster, settings) in &waiting {
+            let text = describe_waiting_settings(settings, "the running operation");
+            tracing::info!(cluster, "{text}");
+        }
+        !waiting.is_empty()
     }
 
     fn apply(&mut self, config: Config) {

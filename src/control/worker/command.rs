@@ -1,5 +1,6 @@
 //! Commands from the user to the control loop.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::control_loop::start::ClusterSetup;
@@ -65,6 +66,9 @@ pub enum Command {
         cluster: usize,
         /// The cluster's new configuration. It does not turn autoscaling on or off.
         setup: ClusterSetup,
+        /// The names of the changed settings that [`ReloadedSettings`](crate::config::ReloadedSettings)
+        /// does not apply in the meantime.
+        waiting: BTreeSet<String>,
     },
     /// Reports a problem with a changed configuration.
     ReportConfiguration { cluster: usize, problem: Advice },

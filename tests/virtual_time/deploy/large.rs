@@ -251,7 +251,7 @@ async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_b
         let command = if is_taken_back {
             take_back.clone()
         } else {
-            Command::Configure { cluster: 0, setup }
+            Command::Configure { cluster: 0, setup, waiting: [].into() }
         };
         handle.commands.send(command).await.unwrap();
         sleep(MINUTE * 40).await;

@@ -8,7 +8,7 @@ use dropscale::cluster::{DropletId, Health, Nonce, Problem};
 use dropscale::io::hook::{HookCall, HookError, Hooks};
 use dropscale::scaling::{Change, Operation, Selection};
 use dropscale::simulator::{SimulatedCloud, World};
-use dropscale::worker::{ClusterSetup, ClusterState, Command, Handle, Setup};
+use dropscale::worker::{ClusterSetup, ClusterState, Command, ConfirmedReplacement, Handle, Setup};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,6 +17,7 @@ use crate::deploy::driver::MINUTE;
 use crate::scaling::bench::Bench;
 use crate::support::actors::queue_workers::Workers;
 use crate::support::driving;
+use crate::support::sample::{pairs, sample};
 
 /// Workers on which the check of one droplet takes long.
 #[derive(Debug)]
@@ -59,7 +60,8 @@ fn serve_on(cloud: Arc<SimulatedCloud>, bench: &Bench) -> Handle {
     };
     let count = AtomicU64::new(1000);
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
-    driving::start(cloud, Setup::new(vec![cluster], nonces))
+    let setup = Setup { reloaded: bench.reloaded.clone(), ..Setup::new(vec![cluster], nonces) };
+    driving::start(cloud, setup)
 }
 
 async fn until(service: &mut Handle, is_reached: impl Fn(&ClusterState) -> bool) -> ClusterState {
@@ -194,4 +196,60 @@ async fn a_slow_check_that_cannot_run_is_reported_until_it_runs() {
 
     hooks.is_repaired.store(true, Ordering::Relaxed);
     until(&mut service, |cluster| !is_reported(cluster)).await;
+}
+
+/// Starts to replace `web001`, one of three clones beside the base droplet.
+async fn start_replacement(bench: &Bench) -> Handle {
+    let mut service = serve(bench, Duration::ZERO);
+    until(&mut service, |cluster| cluster.decision().is_some()).await;
+    let confirmed = ConfirmedReplacement::of(bench.by_hand("web001", |_, id| DropletId(id)));
+    service.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+    service
+}
+
+/// Changes the configuration as the interface does.
+async fn set_maximum(bench: &Bench, service: &Handle, max: usize, waiting: Option<&str>) {
+    bench.reload(|_, policy| policy.max = max);
+    let mut policy = Arc::clone(&bench.policy);
+    Arc::make_mut(&mut policy).max = max;
+    let setup = ClusterSetup { spec: Arc::clone(&bench.spec), policy, auto: true };
+    let waiting = waiting.into_iter().map(str::to_owned).collect();
+    service.commands.send(Command::Configure { cluster: 0, setup, waiting }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_raised_maximum_applies_while_a_replaced_worker_finishes_its_jobs() {
+    let bench = workers(3, BACKLOG);
+    bench.queue().job_time = MINUTE * 40;
+    let mut service = start_replacement(&bench).await;
+    until(&mut service, |_| !bench.finishing().is_empty()).await;
+
+    bench.set_backlog("64");
+    set_maximum(&bench, &service, 9, Some("clone.size")).await;
+    let grown = until(&mut service, |_| bench.count() > 6).await;
+    assert_eq!(bench.finishing(), ["web001"]);
+    let events = log(&grown).join("\n");
+    assert!(events.contains("`clone.size` waits until the replacement of web001"), "{events}");
+    assert!(!events.contains("applies now") && !events.contains(" keeps "), "{events}");
+
+    let ended = until(&mut service, has_logged("The changed configuration applies now")).await;
+    assert!(has_logged("web001 was replaced by web004")(&ended), "{:#?}", log(&ended));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lowered_maximum_removes_neither_clone_of_a_replacement() {
+    for (max, seconds) in sample(5, pairs([3, 1], [0, 40, 90, 180])) {
+        let bench = workers(3, BACKLOG);
+        let mut service = start_replacement(&bench).await;
+        until(&mut service, |_| bench.creates() == 1).await;
+        sleep(Duration::from_secs(seconds)).await;
+        set_maximum(&bench, &service, max, None).await;
+        sleep(MINUTE * 15).await;
+
+        let events = log(&service.state.borrow().clusters[0]);
+        let leaving =
+            if max == 3 { &["web001", "web003"][..] } else { &["web001", "web002", "web003"] };
+        assert_eq!(bench.finishing(), leaving, "{max} after {seconds}s: {events:#?}");
+        assert_eq!(bench.names().last().unwrap(), "web004", "{max} after {seconds}s: {events:#?}");
+    }
 }

@@ -228,7 +228,8 @@ async fn a_confirmed_pause_survives_a_reload() {
 
     let pause = Pause { until: now + Duration::from_secs(3600) };
     let operation = scaling::Operation::requested(scaling::Change::Pause(Some(pause)));
-    let reload = worker::Command::Configure { cluster: 0, setup: cluster(false) };
+    let reload =
+        worker::Command::Configure { cluster: 0, setup: cluster(false), waiting: [].into() };
     handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
     handle.commands.send(reload).await.unwrap();
     sleep(Duration::from_secs(60)).await;

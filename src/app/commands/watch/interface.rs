@@ -339,7 +339,8 @@ fn update_clusters(config: &mut Config, reloaded: &Config) -> Vec<Command> {
             policy: Arc::clone(&updated.policy),
             auto: updated.auto,
         };
-        commands.push(Command::Configure { cluster: index, setup });
+        let waiting = current.waiting_settings(updated);
+        commands.push(Command::Configure { cluster: index, setup, waiting });
         *current = updated.clone();
     }
     commands

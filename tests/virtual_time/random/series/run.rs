@@ -287,7 +287,10 @@ impl<'a> Site<'a> {
                 self.setup = configure(self.day, self.day.droplets);
                 self.truth().raised_min = Some((self.day.droplets, Instant::now()));
                 let setup = self.setup.clone();
-                commands.send(Command::Configure { cluster: 0, setup }).await.unwrap();
+                commands
+                    .send(Command::Configure { cluster: 0, setup, waiting: [].into() })
+                    .await
+                    .unwrap();
             }
             Some(exit @ (Disturbance::Quit | Disturbance::HangUp | Disturbance::Kill)) => {
                 return Box::pin(self.exit(interface, exit)).await;

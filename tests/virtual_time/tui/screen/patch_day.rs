@@ -316,7 +316,11 @@ async fn the_next_step_obeys_a_raised_minimum() {
         desk.control_loop.state.borrow().clusters[0].clone();
     Arc::make_mut(&mut policy).min = 5;
     let setup = ClusterSetup { spec, policy, auto: true };
-    desk.control_loop.commands.send(Command::Configure { cluster: 0, setup }).await.unwrap();
+    desk.control_loop
+        .commands
+        .send(Command::Configure { cluster: 0, setup, waiting: [].into() })
+        .await
+        .unwrap();
     desk.wait_for("The series has ended after 1 of 5 droplets").await;
     desk.screen.expect("minimum of 5");
     assert_eq!((desk.count_runs(), desk.count_behind_balancer()), (1, 5));

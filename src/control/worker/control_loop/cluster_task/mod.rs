@@ -6,6 +6,7 @@ mod fast_path;
 mod operations;
 mod put_back;
 pub(super) mod queue;
+mod reload;
 mod replacement;
 mod schedule;
 mod series;
@@ -23,6 +24,7 @@ use fast_path::FastPath;
 use futures::future::OptionFuture;
 use operations::{OperationControls, mark_crashed};
 use queue::{Lane, Queue};
+use reload::NewSetup;
 use replacement::RunningReplacement;
 use series::RunningSeries;
 use tokio::sync::{mpsc, watch};
@@ -155,7 +157,7 @@ pub(super) struct ClusterTask<'a> {
     /// while `operation` only waits, and earlier operations that are themselves only waiting.
     beside: JoinSet<Result<OperationState, JoinError>>,
     /// A changed configuration, which waits for the end of all operations.
-    new_setup: Option<ClusterSetup>,
+    new_setup: Option<NewSetup>,
     reporter: Reporter,
     progress: mpsc::UnboundedReceiver<OperationState>,
     details: DetailSchedule,
@@ -241,11 +243,8 @@ impl<'a> ClusterTask<'a> {
                 self.announce_waiting();
                 self.shared.update(self.index, |published| published.clone_from(&self.state));
             }
-            let is_idle = self.operation.is_none()
-                && self.beside.is_empty()
-                && self.persistent.replacement.is_none();
-            if is_idle && self.new_setup.is_some() {
-                return self.new_setup;
+            if let Some(setup) = self.take_due_setup() {
+                return Some(setup);
             }
 
             let is_operating = self.operation.is_some();
@@ -332,11 +331,7 @@ impl<'a> ClusterTask<'a> {
                 let detail = self.details.inspect(droplet);
                 self.show_detail(detail);
             }
-            Command::Configure { setup, .. } => {
-                self.persistent.newest_setup.send_replace(setup.clone());
-                self.new_setup = Some(setup);
-                self.log(EventKind::Configured);
-            }
+            Command::Configure { setup, waiting, .. } => self.configure(setup, waiting),
             Command::ReportConfiguration { problem, .. } => {
                 self.log(EventKind::ConfigurationProblem(problem));
             }
@@ -378,7 +373,7 @@ impl<'a> ClusterTask<'a> {
         let observation = self.state.evaluation.as_ref().map(|it| Arc::clone(&it.observation));
         let cloud = Arc::clone(&self.shared.cloud);
         let spec = Arc::clone(&self.state.spec);
-        let policy = Arc::clone(&self.persistent.policy);
+        let policy = Arc::clone(&self.runner.policy);
         let host = Arc::clone(&self.shared.host);
         let unwritten = self.runner.observer.unwritten.clone();
 
