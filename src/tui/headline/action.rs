@@ -11,6 +11,7 @@ use crate::control::scaling::Verb;
 use crate::control::worker::ConnectionState;
 use crate::model::release::{NextStep, ReleaseProgress, Waiting, droplet_names};
 use crate::tui::format::clock;
+use crate::tui::status::brief_pause;
 use crate::tui::status::connecting::describe_wait;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
@@ -181,10 +182,16 @@ fn describe_retry(context: &Context) -> Option<Row> {
     if context.cluster.is_operating() {
         return None;
     }
+    let label = |text: String| Line::styled(text, context.theme().label);
+    if let Some(until) = brief_pause(context.cluster) {
+        let time = clock(until, &context.options.zone);
+        let short = Part::new(Priority::Always, label(format!("API limit until {time}")));
+        let whole = format!("The API request limit is reached. Next refresh at {time}");
+        return Some(Row::new(short.or_longer(Priority::High, label(whole))));
+    }
     let ConnectionState::Failing { retry_at, .. } = &context.cluster.connection else {
         return None;
     };
-    let label = |text: String| Line::styled(text, context.theme().label);
 
     let retry = format!("Next attempt at {}", clock(*retry_at, &context.options.zone));
     let mut part = Part::new(Priority::Always, label(retry.clone()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::stale_for;
+use super::{brief_pause, stale_for};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{ReleaseState, Work, elapsed};
 use crate::model::policy::{Decision, Harm};
@@ -60,7 +60,8 @@ pub fn is_backing_off(cluster: &ClusterState) -> bool {
 /// error after several timeouts.
 pub fn late_at(cluster: &ClusterState) -> Option<Timestamp> {
     let allowed = cluster.observation()?.refresh_interval(USUAL_REFRESH);
-    cluster.next_refresh?.checked_add(allowed).ok()
+    let due = cluster.next_refresh?;
+    brief_pause(cluster).map_or(due, |until| until.max(due)).checked_add(allowed).ok()
 }
 
 /// Returns the age of the data if newer data should have arrived.

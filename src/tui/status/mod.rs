@@ -106,7 +106,9 @@ impl Status {
     /// Describes how a cluster is.
     pub fn of_cluster(context: &Context) -> Self {
         let cluster = context.cluster;
-        if let ConnectionState::Failing { kind, .. } = &cluster.connection {
+        if let ConnectionState::Failing { kind, .. } = &cluster.connection
+            && is_disconnected(cluster)
+        {
             return Self::of_failure(kind);
         }
         let Some(observation) = cluster.observation() else {
@@ -341,7 +343,18 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     let age = elapsed(observation.at, now);
     let intervals = if is_disconnected(cluster) { 2 } else { 4 };
     let limit = observation.refresh_interval(cluster.spec.timing.poll) * intervals;
-    (age > limit.max(Duration::from_secs(5))).then_some(age)
+    let limit = limit.max(Duration::from_secs(5));
+    let is_excused = brief_pause(cluster).is_some_and(|until| elapsed(until, now) <= limit);
+    (age > limit && !is_excused).then_some(age)
+}
+
+/// Returns the end of a wait for the API's request limit, if that is so soon that the last data
+/// still tells how the cluster is.
+pub fn brief_pause(cluster: &ClusterState) -> Option<Timestamp> {
+    const OLDEST_DATA: Duration = Duration::from_secs(120);
+
+    let read_at = cluster.observation()?.at;
+    cluster.paused_until.filter(|until| elapsed(read_at, *until) <= OLDEST_DATA)
 }
 
 /// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
@@ -362,10 +375,10 @@ pub(super) fn repeats_problem(event: &Event, cluster: &ClusterState) -> bool {
     cluster.problems(&[]).iter().any(|problem| problem.level == level && problem.droplet == droplet)
 }
 
-/// Returns the reason why the cluster cannot be read.
+/// Returns the reason why the cluster cannot be read. A brief pause of the requests is none.
 pub fn connection_problem(cluster: &ClusterState) -> Option<&str> {
     let ConnectionState::Failing { error, .. } = &cluster.connection else { return None };
-    Some(error)
+    if brief_pause(cluster).is_some() { None } else { Some(error) }
 }
 
 pub fn is_disconnected(cluster: &ClusterState) -> bool {

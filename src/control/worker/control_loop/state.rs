@@ -105,6 +105,8 @@ pub struct ClusterState {
     pub detail: Option<Arc<DropletDetail>>,
     /// The time of the next refresh, by the server's clock.
     pub next_refresh: Option<Timestamp>,
+    /// The end of the wait, while the next data waits for the API's request limit.
+    pub paused_until: Option<Timestamp>,
     /// The result of the last successful refresh. A group that is only watched has no evaluation.
     pub evaluation: Option<Evaluation>,
     /// The result of the last refresh of a watched group, which has no `evaluation`.
@@ -151,6 +153,7 @@ impl ClusterState {
             bill: None,
             detail: None,
             next_refresh: None,
+            paused_until: None,
             evaluation: None,
             group_report: None,
             being_replaced: None,

@@ -232,6 +232,35 @@ fn only_the_footer_of_the_demo_offers_its_keys() {
 }
 
 #[test]
+fn a_brief_wait_for_the_request_limit_keeps_the_health_and_says_when_it_ends() {
+    let at = |seconds| fixtures::now() + jiff::SignedDuration::from_secs(seconds);
+    let waiting_until = |until, has_failed: bool| {
+        let mut screen = Screen::new(Fixture::new(3));
+        screen.update(|state| {
+            let cluster = &mut state.clusters[0];
+            cluster.paused_until = Some(until);
+            cluster.next_refresh = Some(if has_failed { until } else { at(-20) });
+            if has_failed {
+                cluster.connection = dropscale::worker::ConnectionState::Failing {
+                    since: at(-20),
+                    error: "The API request limit is reached".to_owned(),
+                    kind: dropscale::cloud::CloudErrorKind::RateLimited { retry_after: None },
+                    retry_at: until,
+                };
+            }
+        });
+        screen
+    };
+
+    for has_failed in [false, true] {
+        let screen = waiting_until(at(45), has_failed);
+        screen.expect("Healthy");
+        screen.expect("The API request limit is reached. Next refresh at 12:00:45");
+        waiting_until(at(900), has_failed).expect("Unknown");
+    }
+}
+
+#[test]
 fn connecting_says_what_it_waits_for() {
     let mut screen = Screen::new(Fixture::new(3).starting());
     screen.expect("Waiting for droplets and metrics");

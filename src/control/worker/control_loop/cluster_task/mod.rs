@@ -26,6 +26,7 @@ use operations::{OperationControls, mark_crashed};
 use queue::{Lane, Queue};
 use reload::NewSetup;
 use replacement::RunningReplacement;
+use schedule::PAUSE_CHECK_INTERVAL;
 use series::RunningSeries;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -48,7 +49,7 @@ use crate::control::worker::controller::Controller;
 use crate::control::worker::controller::evaluation::Evaluation;
 use crate::control::worker::controller::heartbeat::{Autoscaling, announce};
 use crate::control::worker::controller::runner::{Cancellation, OperationRunner};
-use crate::io::cloud::CloudError;
+use crate::io::cloud::{CloudError, CloudErrorKind};
 use crate::io::live::LoadWatch;
 use crate::model::cluster::{
     Advice, Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, Urgency,
@@ -138,6 +139,8 @@ pub(super) struct ClusterTask<'a> {
     must_refresh: bool,
     must_clear_name_cache: bool,
     next_lock_read: Instant,
+    /// When to check next whether the running refresh waits for the API's request limit.
+    next_pause_check: Option<Instant>,
     outage: Outage,
     /// The invoice, if the token may read it.
     invoice: Option<Vec<InvoiceItem>>,
@@ -206,6 +209,7 @@ impl<'a> ClusterTask<'a> {
             must_refresh: false,
             must_clear_name_cache: false,
             next_lock_read: start,
+            next_pause_check: None,
             outage: Outage::default(),
             invoice: None,
             next_invoice_read: None,
@@ -278,6 +282,9 @@ impl<'a> ClusterTask<'a> {
                     Err(error) => resume_crash(error),
                 },
                 () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
+                Some(()) = OptionFuture::from(self.next_pause_check.map(sleep_until)) => {
+                    self.check_pause();
+                }
                 Some(load) = OptionFuture::from(load_watch.map(LoadWatch::next)) => {
                     self.handle_live_load(load);
                 }
@@ -404,6 +411,7 @@ impl<'a> ClusterTask<'a> {
         let Some(mut controller) = self.controller.take() else { return };
         self.must_refresh = false;
         self.refresh_started = Instant::now();
+        self.next_pause_check = Some(self.refresh_started + PAUSE_CHECK_INTERVAL);
 
         controller.is_scaler = self.may_scale();
         controller.live = self.fast_path.as_ref().and_then(|fast_path| fast_path.latest.clone());
@@ -446,6 +454,8 @@ impl<'a> ClusterTask<'a> {
         result: Result<Evaluation, CloudError>,
     ) {
         self.last_refresh = Instant::now();
+        self.next_pause_check = None;
+        self.state.paused_until = None;
         self.runner = controller.runner();
 
         match result {
@@ -616,6 +626,9 @@ impl<'a> ClusterTask<'a> {
         let retry = self.outage.fail(error, now, cloud.usage(), self.state.spec.timing.poll);
         self.retry_at = Some(Instant::now() + retry.delay);
         self.state.connection = ConnectionState::failing(error, &retry, now);
+        if matches!(error.kind, CloudErrorKind::RateLimited { .. }) {
+            self.state.paused_until = now.checked_add(retry.delay).ok();
+        }
         if retry.is_new {
             self.log(EventKind::Disconnected(error.clone()));
         }

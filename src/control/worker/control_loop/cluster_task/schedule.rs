@@ -27,7 +27,21 @@ const MIN_LONG_PHASE: Duration = Duration::from_secs(60);
 /// differences come from drift between the server's clock and the local one.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
 
+/// How often a slow refresh is checked for a wait for the API's request limit.
+pub(super) const PAUSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 impl ClusterTask<'_> {
+    /// Publishes the end of a wait for the request limit, which would otherwise look like a refresh
+    /// that hangs.
+    pub(super) fn check_pause(&mut self) {
+        self.next_pause_check = Some(Instant::now() + PAUSE_CHECK_INTERVAL);
+        let Some(until) = self.shared.cloud.usage().paused_until else { return };
+        if self.state.paused_until.is_none_or(|known| elapsed(known, until) >= CLOCK_TOLERANCE) {
+            self.state.paused_until = Some(until);
+            self.needs_publish = true;
+        }
+    }
+
     pub(super) fn refresh_soon(&mut self) {
         self.must_refresh = true;
         self.schedule();
