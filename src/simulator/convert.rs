@@ -76,7 +76,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         vpc: Some(droplet.vpc.clone()),
         subnet: droplet.subnet.clone(),
         tags: droplet.tags.iter().cloned().collect(),
-        addresses: droplet.addresses().into_iter().map(to_address).collect(),
+        addresses: world.shown_addresses(droplet).into_iter().map(to_address).collect(),
         has_volumes: false,
         is_from_marketplace: false,
         features: droplet.features().iter().map(|feature| (*feature).to_owned()).collect(),

@@ -98,6 +98,48 @@ impl ApiError {
         Self::unprocessable("Only 10 Droplets can be created at the same time.")
     }
 
+    /// The image cannot get the metrics agent.
+    pub fn monitoring_unsupported() -> Self {
+        Self::unprocessable(
+            "Monitoring is not supported for this configuration, please try a different region or \
+             distribution.",
+        )
+    }
+
+    /// The account does not have these SSH keys.
+    pub fn invalid_key_identifiers(keys: &str) -> Self {
+        Self::unprocessable(format!("{keys} are invalid key identifiers for Droplet creation."))
+    }
+
+    /// Another wording of [`Self::invalid_key_identifiers`], from
+    /// <https://github.com/motdotla/digitalocean/issues/45>.
+    pub fn invalid_ssh_key_ids() -> Self {
+        Self::unprocessable("You specified invalid ssh key ids for Droplet creation.")
+    }
+
+    pub fn ipv6_unsupported() -> Self {
+        Self::unprocessable("image is not compatible with ipv6")
+    }
+
+    pub fn disk_too_small() -> Self {
+        Self::unprocessable("Cannot create a droplet with a smaller disk than the image.")
+    }
+
+    /// The region takes no new droplets.
+    pub fn region_closed(region: &str) -> Self {
+        Self::unprocessable(format!("{region} is unavailable."))
+    }
+
+    pub fn balancer_name_taken() -> Self {
+        Self::unprocessable("There is already a load balancer with that name")
+    }
+
+    /// The account has as many load balancers as it may have. The status is that of a rate limit.
+    pub fn balancer_limit() -> Self {
+        let message = "You have reached your load balancer limit.";
+        Self { kind: CloudErrorKind::AccountLimit, ..Self::new(429, message) }
+    }
+
     /// A tag has invalid characters. This is the one error without an `id`.
     pub(crate) fn invalid_tag(tag: &str) -> Self {
         let message = format!("Error validating resource tag: {tag} contains invalid characters");

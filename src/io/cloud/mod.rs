@@ -13,6 +13,8 @@ pub mod digitalocean;
 mod error;
 mod recent_requests;
 mod request;
+#[cfg(test)]
+mod twins_tests;
 mod types;
 
 use std::sync::Arc;

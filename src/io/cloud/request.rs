@@ -144,7 +144,7 @@ impl ApiRequest {
 
     pub(crate) fn assign_to_project(project: &str, droplet: impl Display) -> Self {
         let body = json!({ "resources": [format!("do:droplet:{droplet}")] });
-        Self::post(&["projects", project, "resources"], "project:update", body)
+        Self::post(&["projects", project, "resources"], "project:assign_resource", body)
     }
 }
 

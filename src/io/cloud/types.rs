@@ -74,6 +74,7 @@ impl NewDroplet {
         }
         if self.is_private {
             put("public_networking", json!(false));
+            put("ipv6", json!(false));
         } else if self.has_ipv6 {
             put("ipv6", json!(true));
         }
@@ -129,7 +130,12 @@ impl NewLoadBalancer {
                 "entry_protocol": "http", "entry_port": 80,
                 "target_protocol": "http", "target_port": port,
             }],
-            "health_check": { "protocol": "http", "port": port, "path": health_path },
+            // The API's description gives the numbers defaults, but real accounts need them.
+            "health_check": {
+                "protocol": "http", "port": port, "path": health_path,
+                "check_interval_seconds": 10, "response_timeout_seconds": 5,
+                "healthy_threshold": 3, "unhealthy_threshold": 3,
+            },
             // Keeps a Let's Encrypt certificate, even one added later, from changing DNS records.
             "disable_lets_encrypt_dns_records": true,
         });
@@ -307,5 +313,11 @@ mod tests {
         assert_eq!(full["ssh_keys"], json!([289_794, "3b:16:bf:e4"]));
         assert_eq!(full["user_data"], "#cloud-config\n");
         assert_eq!(full["vpc_uuid"], "760e09ef-dc84-11e8-981e-3cfdfeaae000");
+    }
+
+    #[test]
+    fn a_private_droplet_turns_ipv6_off() {
+        let body = NewDroplet { is_private: true, ..NewDroplet::default() }.to_json();
+        assert_eq!((&body["public_networking"], &body["ipv6"]), (&json!(false), &json!(false)));
     }
 }

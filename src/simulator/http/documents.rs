@@ -33,11 +33,12 @@ pub fn account(world: &World) -> Value {
 }
 
 pub fn ssh_key(number: u32) -> Value {
+    let (id, fingerprint) = crate::simulator::world::ssh_key_identifiers(number);
     json!({
-        "id": 289_794 + number,
+        "id": id,
         "name": format!("key {number}"),
         "public_key": "ssh-ed25519 AAAA sammy@example.com",
-        "fingerprint": format!("3b:16:e4:bf:8b:00:8b:b8:59:8c:a9:d3:f0:19:{number:02x}:45"),
+        "fingerprint": fingerprint,
     })
 }
 
@@ -125,7 +126,7 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
         "volume_ids": [],
         "size": size(droplet.size, &droplet.region),
         "size_slug": droplet.size.slug,
-        "networks": networks(droplet),
+        "networks": networks(droplet, world),
         "region": region(&droplet.region),
         "tags": droplet.tags,
         "vpc_uuid": droplet.vpc,
@@ -144,10 +145,10 @@ fn droplet_image(droplet: &Droplet, world: &World) -> Value {
     document
 }
 
-fn networks(droplet: &Droplet) -> Value {
+fn networks(droplet: &Droplet, world: &World) -> Value {
     let mut v4 = Vec::new();
     let mut v6 = Vec::new();
-    for (ip, is_public) in droplet.addresses() {
+    for (ip, is_public) in world.shown_addresses(droplet) {
         let kind = if is_public { "public" } else { "private" };
         if let Some((subnet, _host)) = ip.rsplit_once('.') {
             let gateway = format!("{subnet}.1");

@@ -7,6 +7,7 @@ use super::{certificates, documents};
 use crate::io::cloud::{NewDroplet, NewLoadBalancer, RebootMethod};
 use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 use crate::simulator::size::SIZES;
+use crate::simulator::world::check_health_check;
 use crate::simulator::{ApiError, Droplet, LabelledSamples, World};
 
 type Result<T> = std::result::Result<T, ApiError>;
@@ -280,6 +281,7 @@ fn create_load_balancer(world: &mut World, request: &Request) -> Result<Response
         certificate_id: tls.certificate_id.clone(),
     };
 
+    check_health_check(&request.body["health_check"])?;
     world.check_tls(&tls)?;
     let id = world.create_balancer(&new)?;
     world.set_tls(&id, tls)?;

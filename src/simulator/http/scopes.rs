@@ -76,7 +76,7 @@ fn for_operation(request: &Request) -> &'static [&'static str] {
         (_, ["databases", ..]) => &["database:read"],
         ("POST" | "DELETE", ["firewalls", _, "tags"]) => &["firewall:update"],
         (_, ["firewalls"]) => &["firewall:read"],
-        ("POST", ["projects", ..]) => &["project:update"],
+        ("POST", ["projects", ..]) => &["project:assign_resource"],
         (_, ["account", "keys"]) => &["ssh_key:read"],
         (_, ["customers", ..]) => &["billing:read"],
         (_, ["account"]) => &["account:read"],

@@ -60,9 +60,7 @@ impl World {
 
     /// Creates a load balancer with a tag, and returns its id.
     pub fn create_balancer(&mut self, new: &NewLoadBalancer) -> Result<String, ApiError> {
-        if new.region != self.scenario.region {
-            return Err(ApiError::unprocessable("Region is not available"));
-        }
+        self.check_new_balancer(new)?;
         self.require_tag(&new.tag)?;
 
         self.add_balancer(&new.name, Some(new.tag.clone()));

@@ -73,7 +73,8 @@ impl World {
     /// Creates a droplet and returns its id.
     pub fn create_droplet(&mut self, new: &NewDroplet) -> Result<(u64, Action), ApiError> {
         let size = size::by_slug(&new.size).ok_or_else(ApiError::invalid_size)?;
-        self.check_new_droplet(new)?;
+        self.check_new_droplet(new, size)?;
+        self.lasting.check_new_droplet(new)?;
         self.check_room_for_droplet()?;
 
         let id = self.add_droplet(Blueprint {
@@ -97,40 +98,6 @@ impl World {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             droplet.subnet = subnet.map(str::to_owned);
         }
-    }
-
-    fn check_new_droplet(&self, new: &NewDroplet) -> Result<(), ApiError> {
-        let invalid = |what| {
-            ApiError::unprocessable(format!(
-                "You specified an invalid {what} for Droplet creation."
-            ))
-        };
-        if new.region != self.scenario.region {
-            return Err(invalid("region"));
-        }
-        if !self.images.iter().any(|image| image.id == new.image) {
-            return Err(invalid("image"));
-        }
-        if new.ssh_keys.is_empty() && !self.base_image().has_root_password() {
-            return Err(ApiError::unprocessable(
-                "The image for this droplet does not use root passwords, please use an SSH key.",
-            ));
-        }
-
-        if !is_hostname(&new.name) {
-            return Err(ApiError::unprocessable(
-                "Only valid hostname characters are allowed. (a-z, A-Z, 0-9, . and -)",
-            ));
-        }
-        if let Some(tag) = new.tags.iter().find(|tag| !super::tags::is_valid(tag)) {
-            return Err(ApiError::unprocessable(format!("Tag {tag} contains invalid characters")));
-        }
-        if new.is_private && new.has_ipv6 {
-            return Err(ApiError::unprocessable(
-                "ipv6 must be false if public_networking is false",
-            ));
-        }
-        Ok(())
     }
 
     fn check_room_for_droplet(&self) -> Result<(), ApiError> {
@@ -410,8 +377,4 @@ impl World {
         self.droplet(droplet)?;
         Ok(self.all_actions().filter(|action| action.droplet == droplet).collect())
     }
-}
-
-fn is_hostname(name: &str) -> bool {
-    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '.' || c == '-')
 }

@@ -1,6 +1,9 @@
 //! Faults that last until a test ends them: of a kind of request, of the token, or of one droplet.
 
+use std::time::Duration;
+
 use super::{Action, World, ms};
+use crate::io::cloud::NewDroplet;
 use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::http::required_scopes;
 use crate::simulator::request_kind::{RequestKind, named_droplet};
@@ -30,6 +33,12 @@ pub enum LastingFault {
     OneCreationHangs,
     /// All droplets that are created stay `new`.
     CreationsHang,
+    /// No droplet can get more tags than this. DigitalOcean documents no such limit.
+    TagLimit(usize),
+    /// A request for a droplet gets this error if it names a subnet.
+    SubnetRefused(ApiError),
+    /// A droplet's public addresses are only listed this long after its creation was requested.
+    LatePublicAddress(Duration),
 }
 
 /// The current faults, and what hangs because of them.
@@ -43,6 +52,31 @@ pub(super) struct LastingFaults {
 impl LastingFaults {
     pub fn is_empty_metric(&self, kind: RequestKind) -> bool {
         self.faults.contains(&LastingFault::Empty(kind))
+    }
+
+    pub fn check_new_droplet(&self, new: &NewDroplet) -> Result<(), ApiError> {
+        for fault in &self.faults {
+            if let LastingFault::SubnetRefused(error) = fault
+                && new.subnet.is_some()
+            {
+                return Err(error.clone());
+            }
+        }
+        self.check_tag_count(new.tags.len())
+    }
+
+    /// Refuses a request after which a droplet would have too many tags.
+    pub fn check_tag_count(&self, count: usize) -> Result<(), ApiError> {
+        for fault in &self.faults {
+            if let LastingFault::TagLimit(limit) = fault
+                && count > *limit
+            {
+                return Err(ApiError::unprocessable(format!(
+                    "A droplet can only have {limit} tags"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns true if the creation of this droplet hangs, and remembers that.
@@ -134,6 +168,20 @@ impl World {
     /// Returns the API's `locked`.
     pub(crate) fn shows_as_locked(&self, droplet: &Droplet) -> bool {
         droplet.is_locked() || self.lasting.faults.contains(&LastingFault::Locked(droplet.id))
+    }
+
+    /// Returns the addresses that the API lists, and whether each is public.
+    pub(crate) fn shown_addresses(&self, droplet: &Droplet) -> Vec<(String, bool)> {
+        let age_ms = self.now_ms - droplet.created_at_ms;
+        let is_late = self.lasting.faults.iter().any(
+            |fault| matches!(fault, LastingFault::LatePublicAddress(delay) if age_ms < ms(*delay)),
+        );
+
+        let mut addresses = droplet.addresses();
+        if is_late {
+            addresses.retain(|(_, is_public)| !is_public);
+        }
+        addresses
     }
 
     /// Gives the first droplets the action that has created them, from which a client can learn how

@@ -12,6 +12,7 @@ mod lag;
 mod lasting;
 mod manual;
 mod past;
+mod refusals;
 mod start;
 mod tags;
 
@@ -24,6 +25,7 @@ pub use firewalls::SimulatedRule;
 pub use images::{BaseImage, Flaw, Image, SNAPSHOT_GB};
 pub use invoice::{Charge, PastInvoice};
 pub use lasting::LastingFault;
+pub use refusals::{check_health_check, ssh_key_identifiers};
 
 use super::balancer::Balancer;
 use super::clients::Clients;

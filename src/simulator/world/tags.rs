@@ -75,6 +75,7 @@ impl World {
 
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
         if !droplet.tags.contains(tag) {
+            self.lasting.check_tag_count(droplet.tags.len() + 1)?;
             droplet.change_tags(self.now_ms, |tags| {
                 tags.insert(tag.to_owned());
             });

@@ -2,6 +2,7 @@
 
 mod faults;
 mod gate;
+mod refusals;
 mod resources;
 mod same_world;
 mod server;

@@ -16,7 +16,7 @@ async fn new_droplet(server: &Server) -> Value {
     let image = first(server, "/v2/images?private=true", "id").await;
     let body = json!({
         "name": "web002", "region": "nyc3", "size": "s-1vcpu-1gb", "image": image, "tags": ["web", "up:1"],
-        "ssh_keys": [289_794, "3b:16:bf"], "monitoring": true,
+        "ssh_keys": [289_794, "3b:16:e4:bf:8b:00:8b:b8:59:8c:a9:d3:f0:19:00:45"], "monitoring": true,
     });
     let response = server.ask("POST", "/v2/droplets", &body.to_string()).await;
     assert_eq!(response.status, 202, "{}", response.text);

@@ -184,7 +184,8 @@ async fn a_custom_image_and_a_load_balancer_with_https_are_equal() {
         health_path: "/".to_owned(),
         certificate_id: Some(certificate.id.clone()),
     };
-    for creator in [&both.http as &dyn Cloud, &both.memory] {
+    for (creator, name) in [(&both.http as &dyn Cloud, "first"), (&both.memory, "second")] {
+        let new = NewLoadBalancer { name: name.to_owned(), ..new.clone() };
         let made = creator.create_load_balancer(&new).await.unwrap();
         let read = agree!(both, cloud => cloud.load_balancer(&made.id));
         assert_eq!(read.certificate_ids, [certificate.id.clone()].into());
