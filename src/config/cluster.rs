@@ -240,7 +240,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         text("project", "the UUID of a project", is_name)
             .optional("same as the load balancer")
             .example("4e1bfbc3-dc3e-41f2-a18f-1b4d7ba71679"),
-        "The project. The token needs the scope `project:update`. Without a load balancer, the \
+        "The project. The token needs the scope `project:assign_resource`. Without a load balancer, the \
          default is your default project.",
     );
 
@@ -259,8 +259,9 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
     );
     let monitoring = input.read(
         &CLONE,
-        flag("monitoring").default(CloneSpec::default().monitoring),
-        "Install the metrics agent. Without it, only load balancer metrics are available.",
+        flag("monitoring").optional("true if the image allows it").example(true),
+        "Install the metrics agent. Unless the snapshot has it, only load balancer metrics are \
+         available without it. With `true`, a refusal of the agent fails the addition.",
     );
     let extra_tags = input.read(
         &CLONE,
@@ -282,7 +283,8 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         project,
         ssh_keys,
         user_data,
-        monitoring,
+        monitoring: monitoring.unwrap_or(CloneSpec::default().monitoring),
+        requires_monitoring: monitoring == Some(true),
         extra_tags,
         ..hooks
     }

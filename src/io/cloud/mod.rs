@@ -12,6 +12,7 @@ mod consistent;
 pub mod digitalocean;
 mod error;
 mod recent_requests;
+mod refused_field;
 mod request;
 #[cfg(test)]
 mod twins_tests;

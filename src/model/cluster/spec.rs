@@ -114,6 +114,9 @@ pub struct CloneSpec {
     pub user_data: Option<String>,
     /// Installs the metrics agent.
     pub monitoring: bool,
+    /// Whether the user has asked for the agent. Otherwise, a clone does without it if DigitalOcean
+    /// refuses to install it.
+    pub requires_monitoring: bool,
     /// More tags, besides the cluster's.
     pub extra_tags: Vec<String>,
     /// The hook that runs once for a new clone, before its check.
@@ -140,6 +143,7 @@ impl Default for CloneSpec {
             ssh_keys: Vec::new(),
             user_data: None,
             monitoring: true,
+            requires_monitoring: false,
             extra_tags: Vec::new(),
             prepare: None,
             check: None,

@@ -2,24 +2,38 @@
 //! take longer than others should wait for the lock. In that case the operation ends early, and a
 //! later operation finishes adding the clone.
 
-use super::TaggedClone;
+use super::{ExpectedNetwork, TaggedClone};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Leftover, LockMode};
 use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, NewDroplet};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, Message, OperationTag, PROTECT_TAG, elapsed,
-    format_duration,
+    CloneSpec, Droplet, DropletId, DropletStatus, FailureClass, Message, OperationTag, PROTECT_TAG,
+    elapsed, format_duration,
 };
 
-/// Sends the create request once for each size until one is available. Without a response, looks
-/// the droplet up by its pending tag instead of retrying.
+const WITHOUT_AGENT: &str =
+    "DigitalOcean refused to install the metrics agent, so clones need it in their snapshot";
+const WITHOUT_SUBNET: &str =
+    "DigitalOcean refused the base droplet's subnet, so the clone is in the VPC's default subnet";
+
+/// A droplet that DigitalOcean has accepted.
+pub struct Created {
+    pub id: DropletId,
+    /// What the droplet lacks, because DigitalOcean has refused that.
+    pub warnings: Vec<&'static str>,
+}
+
+/// Sends the create request, and after a clear refusal repeats it with the next size, or without a
+/// field that the clone can do without. After any other failure the droplet may exist, so this looks
+/// it up by its pending tag instead.
 pub async fn create(
     work: &DropletWork<'_>,
     request: &mut NewDroplet,
     other_sizes: &[String],
     pending_tag: &str,
-) -> Result<DropletId, OperationError> {
+) -> Result<Created, OperationError> {
     let mut other_sizes = other_sizes.iter();
+    let mut warnings = Vec::new();
     loop {
         let permit = work.permit().await?;
         // If the operation is interrupted from here on, others may not see the droplet yet.
@@ -27,22 +41,46 @@ pub async fn create(
         let error = match permit.create_droplet(request).await {
             Ok(droplet) => {
                 work.set_leftover(Some(Leftover::Created(droplet.id)));
-                return Ok(droplet.id);
+                return Ok(Created { id: droplet.id, warnings });
             }
             Err(error) => error,
         };
         if error.may_have_succeeded() {
-            return find_created(work, pending_tag, &error).await;
+            let id = find_created(work, pending_tag, &error).await?;
+            return Ok(Created { id, warnings });
         }
 
         work.set_leftover(None);
-        if error.kind != CloudErrorKind::SizeUnavailable {
+        if let Some(warning) = drop_refused_field(request, &error, &work.run.spec.clone) {
+            work.note(warning);
+            warnings.push(warning);
+        } else if error.kind == CloudErrorKind::SizeUnavailable
+            && let Some(size) = other_sizes.next()
+        {
+            work.note(format!("{} is not available; trying {size}", request.size));
+            request.size.clone_from(size);
+        } else {
             return Err(error.into());
         }
-        let Some(size) = other_sizes.next() else { return Err(error.into()) };
-        work.note(format!("{} is not available; trying {size}", request.size));
-        request.size.clone_from(size);
     }
+}
+
+/// Takes the field out of the request that DigitalOcean has refused, if a clone can do without it.
+/// Returns the warning about that.
+fn drop_refused_field(
+    request: &mut NewDroplet,
+    error: &CloudError,
+    settings: &CloneSpec,
+) -> Option<&'static str> {
+    if request.monitoring && !settings.requires_monitoring && error.refuses_monitoring() {
+        request.monitoring = false;
+        return Some(WITHOUT_AGENT);
+    }
+    if request.subnet.is_some() && error.may_refuse_subnet() {
+        request.subnet = None;
+        return Some(WITHOUT_SUBNET);
+    }
+    None
 }
 
 /// Searches for the droplet of a create request that may have succeeded in spite of this error.
@@ -84,14 +122,17 @@ enum BootState {
     Reached(Box<Droplet>),
     Disappeared,
     TimedOut,
+    /// The droplet is active, but the API does not list its address.
+    NoAddress,
     NeverSeen,
 }
 
 /// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has
-/// an address. Returns `None` if the creation takes longer than `timing.boot`.
+/// its address. Returns `None` if the creation takes longer than `timing.boot`.
 pub async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
+    network: &ExpectedNetwork,
 ) -> Result<Option<Droplet>, OperationError> {
     let creation = wait_until_created(work, clone);
     let created = match work.wait_on(clone.id, LockMode::HandOver, creation).await {
@@ -99,9 +140,10 @@ pub async fn boot(
         created => created?,
     };
     let state = match created {
-        BootState::Reached(droplet) if !is_ready(&droplet) => {
+        BootState::Reached(droplet) if !is_running(&droplet) || !network.has_address(&droplet) => {
             work.set_leftover(Some(Leftover::Visible));
-            work.wait_on(clone.id, LockMode::KeepLock, wait_until_ready(work, clone)).await?
+            let ready = wait_until_ready(work, clone, network);
+            work.wait_on(clone.id, LockMode::KeepLock, ready).await?
         }
         BootState::TimedOut => {
             if !has_creation_failed(work, clone.id).await {
@@ -124,6 +166,10 @@ pub async fn boot(
         }
         BootState::TimedOut => {
             let text = format!("{name} was not active within {limit}");
+            Err(OperationError::timed_out(FailureClass::Boot, text, "boot"))
+        }
+        BootState::NoAddress => {
+            let text = format!("{name} is active, but did not get its address within {limit}");
             Err(OperationError::timed_out(FailureClass::Boot, text, "boot"))
         }
         // The droplet may still appear. Report a failure of the API, because that class of failure
@@ -165,19 +211,24 @@ async fn wait_until_created(
 async fn wait_until_ready(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
+    network: &ExpectedNetwork,
 ) -> Result<BootState, OperationError> {
+    let mut state_at_timeout = BootState::TimedOut;
     let request = || work.run.cloud.droplet(clone.id);
     let accept_ready = |response: Result<Droplet, CloudError>| match response {
-        Ok(droplet) if is_ready(&droplet) => Ok(Some(BootState::Reached(Box::new(droplet)))),
+        Ok(droplet) if is_running(&droplet) => {
+            state_at_timeout = BootState::NoAddress;
+            Ok(network.has_address(&droplet).then(|| BootState::Reached(Box::new(droplet))))
+        }
         Err(error) if !error.is_not_found() => Err(error),
         Ok(_) | Err(_) => Ok(None),
     };
     let state = work.poll(work.run.spec.timing.boot, request, accept_ready).await?;
-    Ok(state.unwrap_or(BootState::TimedOut))
+    Ok(state.unwrap_or(state_at_timeout))
 }
 
-fn is_ready(droplet: &Droplet) -> bool {
-    droplet.status == DropletStatus::Active && !droplet.locked && !droplet.addresses.is_empty()
+fn is_running(droplet: &Droplet) -> bool {
+    droplet.status == DropletStatus::Active && !droplet.locked
 }
 
 async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
