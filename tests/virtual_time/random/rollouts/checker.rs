@@ -4,6 +4,7 @@
 
 use dropscale::worker::ReleaseError;
 
+use super::exceptions::{self, Exception};
 use super::failures;
 use super::run::{Attempt, Outcome, TICK_S, Tick};
 use super::shift::{Shift, Task};
@@ -41,17 +42,18 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
     let checker = Checker { shift, outcome };
     let mut faults: Vec<String> = outcome.violations.iter().map(ToString::to_string).collect();
     // Clones that fail every request can neither end an overload nor be missed.
-    let do_clones_help = !shift.exception.is_some_and(|it| it.are_clones_broken);
-    for pair in outcome.ticks.windows(2).filter(|pair| do_clones_help || !pair[0].has_needless_mark)
-    {
-        faults.extend(checker.check_departure(&pair[0], &pair[1]));
+    let broken = exceptions::broken_clones(shift, outcome);
+    for [before, after] in outcome.ticks.array_windows() {
+        if before.serving.difference(&after.serving).any(|id| !broken.contains(id)) {
+            faults.extend(checker.check_departure(before, after));
+        }
     }
     for attempt in &outcome.attempts {
         faults.extend(checker.check_result(attempt));
         faults.extend(checker.check_room(attempt));
         faults.extend(failures::check(attempt, shift, outcome));
     }
-    if do_clones_help {
+    if shift.exception.is_none_or(Exception::can_grow) {
         faults.extend(checker.check_lasting_overload());
     }
     faults.extend(checker.check_repetition());

@@ -1,6 +1,8 @@
 //! Clusters of one to four droplets at or just below `max`, which take several releases and rollbacks
 //! in a row. Their snapshots are built elsewhere, so the first good one retires the base droplet.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -10,7 +12,7 @@ use super::exceptions::{self, Exception};
 use super::old_versions;
 use super::run::{Attempt, Outcome, TICK_S, Tick, run};
 use super::shift::{Shift, Task};
-use crate::random::seeds::{chosen_seeds, try_seeds};
+use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
 
 const TASKS: [Task; 5] =
     [Task::Release, Task::Release, Task::BadRelease, Task::Rollback, Task::Rollback];
@@ -65,10 +67,9 @@ fn check_drift(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<St
 /// Checks that a task ends as it should, and that no release leaves the old version serving.
 fn check_end(attempt: &Attempt, shift: &Shift, outcome: &Outcome) -> Option<String> {
     let end = after(attempt, outcome);
-    let do_all_help =
-        shift.exception.is_none_or(|it| !it.are_clones_broken && !it.lacks_connections);
+    let fills_maximum = shift.exception.is_none_or(Exception::fills_maximum);
     let fault = match attempt.task {
-        Task::Rush if do_all_help && end.serving.len() < shift.max => "lacks a droplet",
+        Task::Rush if fills_maximum && end.serving.len() < shift.max => "lacks a droplet",
         Task::Release if !end.is_base_out => "leaves the old version serving",
         Task::Rollback if attempt.result != Some(Ok(())) => "fails",
         Task::Rollback if !end.is_base_out => "returns the base droplet",
@@ -111,5 +112,49 @@ mod nightly {
     #[ignore = "takes many minutes"]
     fn many_seeds_of_small_sites() {
         try_seeds(chosen_seeds(), try_seed, "many_seeds_of_small_sites");
+    }
+}
+
+mod measurements {
+    use super::*;
+
+    #[derive(Default)]
+    struct Score {
+        days: usize,
+        lost_clones: usize,
+        failed_requests: f64,
+    }
+
+    /// Only counts the seeds with an exception, and those from the start of their rush on.
+    #[test]
+    #[ignore = "prints a score"]
+    fn the_score_of_small_sites() {
+        let scores = Mutex::new(BTreeMap::<&str, Score>::new());
+        on_all_cores(chosen_seeds(), |seed| {
+            let shift = draw(seed);
+            let Some(exception) = shift.exception else { return };
+            let outcome = run(&shift);
+            let [first, .., last] = exceptions::since_rush(&outcome) else { panic!("seed {seed}") };
+            let lost_clones = exceptions::needless_losses(&shift, &outcome).len();
+            let failed_requests = last.failed_requests - first.failed_requests;
+            println!(
+                "seed {seed}: {lost_clones} deleted, {failed_requests:.0} failed, {exception:?}"
+            );
+
+            let mut scores = scores.lock().unwrap();
+            for kind in exception.kinds() {
+                let score = scores.entry(kind).or_default();
+                score.days += 1;
+                score.lost_clones += lost_clones;
+                score.failed_requests += failed_requests;
+            }
+        });
+
+        for (kind, Score { days, lost_clones, failed_requests }) in scores.into_inner().unwrap() {
+            println!(
+                "{kind}: {days} days, {lost_clones} sound clones deleted while the load needed them, \
+                 {failed_requests:.0} failed requests"
+            );
+        }
     }
 }
