@@ -2,6 +2,8 @@
 //! the rule must not apply. `story` builds the samples that the API would return.
 
 mod droplets;
+mod idle;
 mod retired_base;
 mod story;
+mod unchecked;
 mod visitors;

@@ -205,8 +205,7 @@ fn why_no_longer_due(
     selection: &Selection,
     context: &PlanContext<'_>,
 ) -> Option<NotRemovable> {
-    let running = context.observation.count_running_with_retired_base();
-    let is_beyond_maximum = running.is_some_and(|count| count > context.policy.max);
+    let is_beyond_maximum = context.policy.is_exceeded_by_retired_base(context.observation);
     let (is_due, why_not) = match selection {
         Selection::Count(_) => return None,
         Selection::Droplets(_) => (clone.health == Health::Unhealthy, NotRemovable::NotFailing),

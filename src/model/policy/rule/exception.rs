@@ -2,7 +2,7 @@
 //! beyond `max` beside a retired base droplet. If they do harm, they leave although a target wants them,
 //! because a target only sees the load.
 
-use crate::model::cluster::{ClusterSpec, Member, Observation};
+use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::evidence::diagnosis::{BeyondMaximum, LoadDiagnosis};
 use crate::model::policy::{Policy, Reason, Rule};
 
@@ -23,25 +23,24 @@ pub(super) fn reason_to_remove(
         return None;
     }
 
-    let most = spare.min(diagnosis.most_removals_for_hook(rules, serving));
     let failing_ids = &observation.hook_results.failing_clones;
-    let failing: Vec<&Member> = observation
+    let failing = observation
         .removable(spec, NOT_REQUESTED)
         .filter(|clone| clone.serves() && clone.is_unchecked())
         .filter(|clone| failing_ids.contains(&clone.droplet.id))
-        .take(most.min(policy.max_step.unwrap_or(usize::MAX)))
         .collect();
-    if !failing.is_empty() {
+    let mut leaving = diagnosis.removals_for_hook(failing, rules, serving);
+    leaving.truncate(spare.min(policy.max_step.unwrap_or(usize::MAX)));
+    if !leaving.is_empty() {
         return Some(Reason::FailsHook {
-            droplets: failing.iter().map(|clone| clone.droplet.id).collect(),
-            names: failing.iter().map(|clone| clone.droplet.name.clone()).collect(),
+            droplets: leaving.iter().map(|clone| clone.droplet.id).collect(),
+            names: leaving.iter().map(|clone| clone.droplet.name.clone()).collect(),
         });
     }
 
-    if diagnosis.visitors.beyond_maximum != Some(BeyondMaximum::MayCauseErrors) {
+    let Some(BeyondMaximum::MayCauseErrors(id)) = diagnosis.visitors.beyond_maximum else {
         return None;
-    }
-    // The newest clone is the one that has found too few connections.
-    let clone = observation.next_to_remove(spec, NOT_REQUESTED).filter(|clone| clone.serves())?;
+    };
+    let clone = observation.removable(spec, NOT_REQUESTED).find(|clone| clone.droplet.id == id)?;
     Some(Reason::HarmfulDroplet { droplet: clone.droplet.id, name: clone.droplet.name.clone() })
 }

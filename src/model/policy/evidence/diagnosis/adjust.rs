@@ -11,7 +11,7 @@
 use super::metric_trial::MetricTrial;
 use super::visitors::{Limit, VisitorTrial};
 use super::{LoadDiagnosis, TrialStep, is_of_processors, only_droplet};
-use crate::model::cluster::Metric;
+use crate::model::cluster::{Member, Metric};
 use crate::model::policy::rule::stepwise::{self, NO_SAY};
 use crate::model::policy::rule::target::round_up;
 use crate::model::policy::{Need, Rule, Vote};
@@ -139,13 +139,31 @@ impl LoadDiagnosis {
         hold.filter(|hold| hold.droplets > needed.max(self.min_droplets))
     }
 
-    /// Returns how many clones may leave because they fail `clone.check`. The hook may be locked out of
-    /// sound clones, so those that the load needs stay while the responses show no errors.
-    pub fn most_removals_for_hook(&self, rules: &[Rule], current: usize) -> usize {
-        if !self.visitors.show_no_broken_droplet {
-            return current;
-        }
-        current.saturating_sub(needed_now(rules, current).unwrap_or(current))
+    /// Returns which of the clones that fail `clone.check` may leave, the idle ones first. The hook may be
+    /// locked out of sound clones, so a clone that the load needs only leaves if it seems to be broken.
+    pub fn removals_for_hook<'a>(
+        &self,
+        failing: Vec<&'a Member>,
+        rules: &[Rule],
+        current: usize,
+    ) -> Vec<&'a Member> {
+        let signs = &self.visitors.unchecked;
+        let spare = current.saturating_sub(needed_now(rules, current).unwrap_or(current));
+        let (mut leaving, working): (Vec<&Member>, Vec<&Member>) =
+            failing.into_iter().partition(|clone| signs.idle_clones.contains(&clone.droplet.id));
+        leaving.truncate(spare.max(usize::from(signs.has_errors_of_broken_clone)));
+
+        let surely_spare = spare.min(current.saturating_sub(self.needed_in_trouble(current)));
+        leaving.extend(working.into_iter().take(surely_spare.saturating_sub(leaving.len())));
+        leaving
+    }
+
+    /// Returns the droplets that the requests need at the known-good load, or zero without trouble.
+    /// Requests that fail or wait take little CPU, so the metrics then make needed droplets look spare.
+    fn needed_in_trouble(&self, current: usize) -> usize {
+        let Some(harm) = &self.visitors.harm else { return 0 };
+        let Some(known_good) = self.visitors.known_good_load else { return current };
+        round_up(harm.load * current as f64 / known_good)
     }
 
     pub fn binding_limit(&self) -> Option<&Limit> {

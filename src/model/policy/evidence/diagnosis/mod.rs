@@ -44,6 +44,7 @@ mod steady;
 mod visitors;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub(crate) use adjust::{Adjustment, Basis};
 pub(crate) use concern::{Concern, Floor, Topic};
@@ -65,8 +66,8 @@ pub(crate) use visitors::{
 };
 
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, Reservation,
-    Sample, ScalingRecord, Series, elapsed,
+    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Member, Metric, Observation, Price,
+    Reservation, Sample, ScalingRecord, Series, elapsed,
 };
 use crate::model::policy::{Decision, Policy, ScalingAction};
 
@@ -169,6 +170,21 @@ impl Evidence<'_> {
 
     pub fn is_fresh(&self, at: Timestamp) -> bool {
         elapsed(at, self.observation.at) <= self.policy.stale_after
+    }
+
+    /// Returns a droplet's value in a sample, unless it may have booted or been out during that step.
+    fn value_in_service(&self, member: &Member, metric: Metric, at: Timestamp) -> Option<f64> {
+        let step = self.policy.metrics_step;
+        if self.age(member, at) < step * 2 || self.observation.was_worked_on(member, at, step) {
+            return None;
+        }
+        self.past.series(member.droplet.id, metric)?.at(at)
+    }
+
+    /// Returns how long before `at` a droplet had booted and been prepared.
+    fn age(&self, member: &Member, at: Timestamp) -> Duration {
+        let observation = self.observation;
+        elapsed(observation.booted_at(member), at).saturating_sub(observation.preparation_time())
     }
 }
 

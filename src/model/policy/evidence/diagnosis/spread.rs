@@ -271,26 +271,14 @@ impl<'a> Comparison<'a> {
         (comparison.droplets.len() >= 2).then_some(comparison)
     }
 
-    /// Returns a droplet's value, unless it may have booted or been out during the step.
     fn value(&self, member: &Member, at: Timestamp) -> Option<f64> {
-        let step = self.evidence.policy.metrics_step;
-        if self.age(member, at) < step * 2
-            || self.evidence.observation.was_worked_on(member, at, step)
-        {
-            return None;
-        }
-        self.evidence.past.series(member.droplet.id, self.metric)?.at(at)
-    }
-
-    fn age(&self, member: &Member, at: Timestamp) -> Duration {
-        let observation = self.evidence.observation;
-        elapsed(observation.booted_at(member), at).saturating_sub(observation.preparation_time())
+        self.evidence.value_in_service(member, self.metric, at)
     }
 
     fn is_settled(&self, member: &Member) -> bool {
         let settling_time = self.evidence.policy.paced(SETTLING_TIME);
         member.health == Health::Healthy
-            && self.age(member, self.evidence.observation.at) >= settling_time
+            && self.evidence.age(member, self.evidence.observation.at) >= settling_time
     }
 
     fn share(&self, value: f64) -> f64 {

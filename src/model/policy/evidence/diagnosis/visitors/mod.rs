@@ -17,7 +17,8 @@
 //! - `unanswered` holds back removals but adds nothing if a crawler may be the cause.
 //! - `person` ignores errors from before a manual detach or removal.
 //! - `retired_base` notices harm from running one droplet more than `max` beside a retired base
-//!   droplet.
+//!   droplet, and `unchecked` from clones that have not passed `clone.check`. Both only blame a
+//!   clone that `idle` singles out.
 //! - `stall` notices droplets that wait for something, such as a database. It only affects
 //!   messages.
 //!
@@ -28,6 +29,7 @@ mod bottleneck;
 mod burst;
 mod collapse;
 mod effect;
+mod idle;
 mod learning;
 mod limit;
 mod overload;
@@ -40,6 +42,7 @@ mod step;
 mod trial;
 mod trouble;
 mod unanswered;
+mod unchecked;
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -55,11 +58,10 @@ pub(crate) use trial::{Halt, VisitorTrial};
 pub(crate) use trouble::TroubleSign;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
+use unchecked::UncheckedSigns;
 
 use super::{Evidence, Past};
-use crate::model::cluster::{
-    FEW_RESPONSES, Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile,
-};
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile};
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
@@ -95,8 +97,7 @@ pub struct Visitors {
     pub plateau: Option<Plateau>,
     pub errors_after_scale_up: Option<ErrorsAfterScaleUp>,
     pub beyond_maximum: Option<BeyondMaximum>,
-    /// Whether the responses would show a droplet that fails its requests, and do not.
-    pub show_no_broken_droplet: bool,
+    pub unchecked: UncheckedSigns,
     pub limit: Option<Limit>,
     /// Whether the present trouble began while the limit was probed.
     pub has_probe_failed: bool,
@@ -179,7 +180,7 @@ impl Visitors {
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
         visitors.beyond_maximum = BeyondMaximum::find(trouble_with_proof, &timeline);
-        visitors.show_no_broken_droplet = timeline.lacks_sign_of_broken_droplet();
+        visitors.unchecked = UncheckedSigns::find(&timeline);
         visitors.remember(&timeline);
         if !has_targets {
             return visitors;
@@ -331,14 +332,6 @@ impl<'a> Timeline<'a> {
     /// Returns true if all droplets that serve now have served during the whole step.
     fn shows_all(&self, step: &TrafficStep) -> bool {
         step.serving.is_some_and(|serving| serving > self.present_droplets() as f64 - 0.01)
-    }
-
-    /// Returns true if the newest sample has enough responses to show a broken droplet, but shows none.
-    /// Errors from before the newest droplets joined say nothing about those.
-    fn lacks_sign_of_broken_droplet(&self) -> bool {
-        let Some(newest) = self.newest() else { return false };
-        let has_errors = newest.is_failing() || newest.error_share() > HARMLESS_ERROR_SHARE;
-        newest.responses.all >= FEW_RESPONSES && !(has_errors && self.shows_all(newest))
     }
 
     /// Returns the newest step, unless it is too old to act on.

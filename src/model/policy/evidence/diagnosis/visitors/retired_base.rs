@@ -2,7 +2,8 @@
 //! of a database, so the droplet that takes its place can be one too many.
 //!
 //! Errors that rise as that droplet joins are no proof, because a rush or an unrelated outage looks the
-//! same. So it only leaves if the others can serve without it, and it may return if requests fail anyway.
+//! same, and so does an older clone that falls sick. So a clone only leaves if autoscaling has just added
+//! it, if it is idle, and if the others can serve without it. It may return if requests fail anyway.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -10,15 +11,18 @@ use std::time::Duration;
 use super::step::{CLEARLY_MORE, TrafficStep, whole_droplets};
 use super::trouble::Trouble;
 use super::{Evidence, MEMORY, Timeline};
-use crate::model::cluster::{ScalingReason, ScalingRecord, elapsed};
+use crate::model::cluster::{DropletId, Member, ScalingReason, ScalingRecord, elapsed};
 
 /// A sample that ends sooner after a removal can still show the errors of the removed droplet.
 const STEPS_TO_SHOW_REMOVAL: u32 = 2;
 
+/// How long autoscaling may take back a clone. A clone that has served for longer has found its connections.
+const NEW_CLONE_TIME: Duration = Duration::from_mins(20);
+
 /// What the responses say about the droplet beyond `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BeyondMaximum {
-    MayCauseErrors,
+    MayCauseErrors(DropletId),
     /// It was removed for that, and autoscaling does not add it again yet.
     TakenBack {
         remaining: Duration,
@@ -30,11 +34,26 @@ impl BeyondMaximum {
         let Evidence { observation, policy, .. } = timeline.evidence;
         if observation.count_running_with_retired_base()? > policy.max
             && trouble.is_some_and(|trouble| may_cause_errors(trouble, timeline))
+            && let Some(clone) = find_idle_new_clone(timeline)
         {
-            return Some(Self::MayCauseErrors);
+            return Some(Self::MayCauseErrors(clone.droplet.id));
         }
         remaining_wait(timeline).map(|remaining| Self::TakenBack { remaining })
     }
+}
+
+fn find_idle_new_clone<'a>(timeline: &Timeline<'a>) -> Option<&'a Member> {
+    let evidence = timeline.evidence;
+    let mut serving = evidence.observation.serving();
+    serving.find(|clone| was_just_added(clone, evidence) && timeline.is_idle(clone, |_| true))
+}
+
+/// Returns true for a new clone that no person and no release has asked for.
+fn was_just_added(clone: &Member, evidence: Evidence<'_>) -> bool {
+    let Evidence { observation, spec, policy, .. } = evidence;
+    let Some(record) = clone.scaling_record(spec) else { return false };
+    !matches!(record.scaling_reason(), ScalingReason::Manual | ScalingReason::Release)
+        && evidence.age(clone, observation.at) <= policy.paced(NEW_CLONE_TIME)
 }
 
 /// Returns true if requests keep failing, and one droplet could be the cause and could be spared.
