@@ -134,6 +134,8 @@ fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String 
             _ => "requests succeed again",
         },
         _ if key == NO_HELP => "the trouble that more droplets did not help with is over",
+        // The clones may have been deleted without ever passing the hook.
+        _ if alert.sent.facts.contains(&Fact::UncheckedClones) => "no clone is marked as unchecked",
         _ if key.subject == Subject::Hook && has_hook_passed(cluster) => {
             "`clone.check` passes, and no clone is marked as unchecked"
         }

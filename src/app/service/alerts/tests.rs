@@ -170,6 +170,27 @@ fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
 }
 
 #[test]
+fn the_first_alert_about_errors_names_a_retired_base_droplet_beyond_the_maximum() {
+    let names_it = |max: usize, percent: f64, released: Option<&str>| {
+        let mut state = cluster(Fixture::new(5));
+        state.policy = crate::model::policy::Policy { max, ..(*state.policy).clone() }.into();
+        let base = &mut observation_mut(&mut state).members[0];
+        base.attached = false;
+        base.droplet.tags.push(crate::model::cluster::RETIRED_TAG.to_owned());
+        let kind = FindingKind::ServerErrors { percent, released: released.map(str::to_owned) };
+        evaluation(&mut state).findings = vec![Finding::for_cluster(kind)].into();
+
+        let sent = Alerts::default().update(&assessed(&state), now());
+        let alarm = sent.iter().find(|it| it.event == AlertEvent::ServerErrors).unwrap();
+        alarm.text.contains("it keeps its connections")
+    };
+    assert!(names_it(4, 15.0, None));
+    assert!(names_it(4, 15.0, Some("v2")));
+    assert!(!names_it(5, 15.0, None), "`max` has room for it");
+    assert!(!names_it(4, 60.0, None), "one clone cannot cause so many errors");
+}
+
+#[test]
 fn only_the_end_of_the_last_problem_ends_an_incident() {
     let mut alerts = Alerts::default();
     let at = |minute: u64| now() + Duration::from_secs(minute * 60);
