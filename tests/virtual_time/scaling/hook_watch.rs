@@ -61,6 +61,18 @@ fn busy_site_with(rate: f64, answer: Answer, settings: &str) -> (Site, Arc<Hook>
     (Site::new(&differences, &settings).with_hooks(hook.clone()), hook)
 }
 
+/// Returns a busy site whose unchecked clone web002 fails both the hook and its requests.
+fn site_with_broken_clone(settings: &str) -> Site {
+    let (site, _) = busy_site_with(30.0, WEB002_IS_BROKEN, settings);
+    break_unchecked(&site, "web002");
+    site
+}
+
+fn break_unchecked(site: &Site, name: &str) {
+    tag(site, name, UNCHECKED_TAG);
+    site.world.with(|world| world.set_error_share(id_of(world, name).unwrap(), 1.0));
+}
+
 fn id_of(world: &World, name: &str) -> Option<u64> {
     world.droplets().find(|droplet| droplet.name == name).map(|droplet| droplet.id)
 }
@@ -113,6 +125,20 @@ async fn a_hook_that_fails_for_five_minutes_is_reported_until_it_passes() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_hook_is_only_blamed_once_most_requests_succeed() {
+    for (minutes_afterwards, is_blamed) in [(0, false), (14, true)] {
+        let (site, _) = busy_site_with(30.0, TYPO, "");
+        let outage = "kind = 'database'\nfailing = 1.0\nwork = 1.0\nuntil = '14m'";
+        site.world.with(|world| world.add_trouble(toml::from_str(outage).unwrap()));
+        let sent = site.serve(sleep(MINUTE * (14 + minutes_afterwards))).await;
+
+        assert!(events(&sent).contains(&"server_errors"), "{sent:?}");
+        assert_eq!(sent.concat().contains("correct the hook"), is_blamed, "{sent:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_program_that_does_not_exist_is_reported_at_once() {
     let (site, _) = site_with(|_| Err(HookError::CannotRun("no such file".to_owned())), "");
     let sent = site.serve(sleep(MINUTE * 5 / 2)).await;
@@ -143,8 +169,8 @@ async fn unchecked_clones_send_one_alert_that_ends_when_they_pass() {
 #[tokio::test(start_paused = true)]
 async fn only_the_unchecked_clone_that_keeps_failing_is_removed() {
     let web001_is_broken: Answer = |name| if name == "web001" { Err(failure()) } else { Ok(()) };
-    let (site, _) = site_with(web001_is_broken, "");
-    tag(&site, "web001", UNCHECKED_TAG);
+    let (site, _) = busy_site_with(30.0, web001_is_broken, "");
+    break_unchecked(&site, "web001");
     tag(&site, "web002", UNCHECKED_TAG);
     site.serve(sleep(MINUTE * 7)).await;
 
@@ -171,6 +197,16 @@ async fn a_clone_that_the_load_needs_only_leaves_if_requests_fail() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_end_of_an_alert_does_not_say_that_a_deleted_clone_passes() {
+    let site = site_with_broken_clone("");
+    let sent = site.serve(sleep(MINUTE * 16)).await;
+
+    assert_eq!(site.count(), 2);
+    let end = sent.iter().find(|line| line.contains("Resolved: no clone is marked as unchecked"));
+    assert!(end.is_some() && !sent.concat().contains("`clone.check` passes"), "{sent:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_alert_of_a_service_that_only_advises_ends_with_the_mark() {
     let (site, hook) = site_with(TYPO, "mode = 'advise'");
     tag(&site, "web002", UNCHECKED_TAG);
@@ -187,15 +223,14 @@ async fn the_alert_of_a_service_that_only_advises_ends_with_the_mark() {
 #[ignore = "slow: .ci/run runs it"]
 async fn a_failing_clone_that_has_to_stay_is_reported() {
     for (settings, is_protected) in [("min = 3", false), ("mode = 'up-only'", false), ("", true)] {
-        let (site, _) = site_with(WEB002_IS_BROKEN, settings);
-        tag(&site, "web002", UNCHECKED_TAG);
+        let site = site_with_broken_clone(settings);
         if is_protected {
             tag(&site, "web002", PROTECT_TAG);
         }
-        let sent = site.serve(sleep(MINUTE * 6)).await;
+        let sent = site.serve(sleep(MINUTE * 8)).await;
 
         assert!(serves(&site, "web002"), "{settings}");
-        let last = sent.last().unwrap();
+        let last = sent.iter().rfind(|line| line.starts_with("droplet_failing")).unwrap();
         assert!(last.contains("keeps failing for web002, although other droplets pass"), "{last}");
         assert_eq!(last.contains("dropscale replace"), !is_protected, "{last}");
     }
@@ -203,8 +238,8 @@ async fn a_failing_clone_that_has_to_stay_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn a_single_run_finds_a_failing_clone_too() {
-    let (site, _) = site_with(WEB002_IS_BROKEN, "");
-    tag(&site, "web002", UNCHECKED_TAG);
+    let site = site_with_broken_clone("");
+    sleep(MINUTE * 4).await;
     let mut controller = site.controller();
     let seen = controller.evaluate().await.unwrap().observation;
 
@@ -236,7 +271,8 @@ async fn a_recovery_keeps_a_droplet_out_that_fails_the_hook_alone() {
         let alarm = sent.iter().find(|it| it.starts_with("droplet_failing"));
         let alarm = alarm.unwrap_or_else(|| panic!("{sent:?}"));
         assert!(alarm.contains("web002 has failed `clone.check` or its command"), "{alarm}");
-        assert!(alarm.contains("dropscale attach "), "{alarm}");
+        let (before_attach, _) = alarm.split_once("dropscale attach ").unwrap();
+        assert!(before_attach.contains("repair it before"), "{alarm}");
     }
 }
 

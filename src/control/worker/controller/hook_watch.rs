@@ -1,7 +1,8 @@
 //! Runs `clone.check` in the background on droplets that already serve.
 //!
 //! Until the hook has passed once, it runs on the reference droplets, which are serving droplets
-//! that should pass it. A broken hook is thus noticed before a scale-up depends on it.
+//! that should pass it. A broken hook is thus noticed before a scale-up depends on it. While
+//! most requests fail, a correct hook fails too, so that time does not count against the hook.
 //!
 //! The hook is also repeated on each clone that has joined without passing it. A clone that passes
 //! loses its unchecked tag. If a clone keeps failing while a reference droplet passes both before
@@ -18,7 +19,8 @@ use super::Controller;
 use crate::io::cloud::{Cloud, ConsistentCloud};
 use crate::io::hook::{CloneCall, HookError, Hooks, check_any};
 use crate::model::cluster::{
-    Droplet, DropletId, HookCommand, HookResults, HookTrial, Member, Observation, UNCHECKED_TAG,
+    Droplet, DropletId, FEW_ERRORS, HookCommand, HookResults, HookTrial, Member, Observation,
+    Timing, UNCHECKED_TAG,
 };
 use crate::model::policy::ScalingMode;
 
@@ -47,7 +49,8 @@ pub(super) struct HookWatch {
     /// The round that is running, if any.
     running: JoinSet<RoundResult>,
     last_round_ended_at: Option<Instant>,
-    /// The end of the first round in which the hook failed on all reference droplets.
+    /// The end of the first round in which the hook failed on all reference droplets, since most
+    /// requests last failed.
     failing_since: Option<Instant>,
     results: HookResults,
 }
@@ -79,6 +82,11 @@ fn without_output(error: &HookError) -> String {
         HookError::Failed { code: None, .. } => "it was killed".to_owned(),
         other => other.to_string(),
     }
+}
+
+fn do_most_requests_fail(observation: &Observation, timing: &Timing) -> bool {
+    let newest = observation.recent_responses(timing).and_then(<[_]>::last);
+    newest.is_some_and(|it| it.server_errors >= FEW_ERRORS && it.server_errors > it.successes())
 }
 
 /// Returns true if the hook's result would be meaningful for this clone. An operation in progress,
@@ -214,6 +222,9 @@ impl Controller {
         }
 
         let watch = &mut self.hook_watch;
+        if do_most_requests_fail(observation, &self.spec.timing) {
+            watch.failing_since = None;
+        }
         if let Some(Ok(round)) = watch.running.try_join_next() {
             watch.record(round, &self.spec.name);
         }
