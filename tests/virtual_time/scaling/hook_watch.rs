@@ -70,7 +70,14 @@ fn site_with_broken_clone(settings: &str) -> Site {
 
 fn break_unchecked(site: &Site, name: &str) {
     tag(site, name, UNCHECKED_TAG);
-    site.world.with(|world| world.set_error_share(id_of(world, name).unwrap(), 1.0));
+    fail_requests(site, name, 1.0, 0.3);
+}
+
+/// Lets a droplet fail a share of its requests, and use the share `work` of its usual CPU time.
+fn fail_requests(site: &Site, name: &str, failing: f64, work: f64) {
+    let trouble =
+        format!("kind = 'database'\ndroplet = '{name}'\nfailing = {failing:?}\nwork = {work:?}");
+    site.world.with(|world| world.add_trouble(toml::from_str(&trouble).unwrap()));
 }
 
 fn id_of(world: &World, name: &str) -> Option<u64> {
@@ -181,19 +188,28 @@ async fn only_the_unchecked_clone_that_keeps_failing_is_removed() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn a_clone_that_the_load_needs_only_leaves_if_requests_fail() {
-    for (error_share, count) in [(0.0, 3), (1.0, 2)] {
+async fn a_clone_that_the_load_needs_only_leaves_if_requests_fail_and_it_is_idle() {
+    for (failing, work, count) in [(0.0, 0.3, 3), (1.0, 1.0, 3), (1.0, 0.3, 2)] {
         let (site, _) = busy_site_with(30.0, WEB002_IS_BROKEN, "");
         let story = async {
             sleep(MINUTE * 4).await;
             tag(&site, "web002", UNCHECKED_TAG);
-            site.world
-                .with(|world| world.set_error_share(id_of(world, "web002").unwrap(), error_share));
+            fail_requests(&site, "web002", failing, work);
             sleep(MINUTE * 9).await;
         };
         site.serve(story).await;
         assert_eq!(site.count(), count);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_clone_also_leaves_a_cluster_that_does_not_scale_by_cpu() {
+    let hook = Arc::new(Hook { answer: Mutex::new(WEB002_IS_BROKEN), runs: Mutex::default() });
+    let settings = "target.requests = 11\nclone.check = 'true'\nscale_on_errors = false";
+    let site = Site::new("history = '0s'\nworkload.base = 30.0", settings).with_hooks(hook);
+    break_unchecked(&site, "web002");
+    site.serve(sleep(MINUTE * 8)).await;
+    assert_eq!(site.scalings()[0].droplets, ["web002"]);
 }
 
 #[tokio::test(start_paused = true)]
