@@ -18,6 +18,8 @@ pub struct Inventory {
     /// All droplet snapshots, newest first.
     pub snapshots: Vec<Image>,
     pub(crate) pool_members: Vec<DropletId>,
+    /// The names of all tags, including those that no droplet has.
+    pub(crate) tags: Vec<String>,
     /// When the account was read, by the server's clock.
     pub at: Timestamp,
 }
@@ -46,11 +48,19 @@ impl Inventory {
                 pools => pools,
             }
         };
-        let (mut droplets, load_balancers, mut snapshots, pools) = future::try_join4(
+        let tags = async {
+            match cloud.tags().await {
+                // The check of the token's scopes says better what is missing.
+                Err(error) if !error.is_transient() => Ok(Vec::new()),
+                tags => tags,
+            }
+        };
+        let (mut droplets, load_balancers, mut snapshots, pools, tags) = future::try_join5(
             cloud.all_droplets(),
             cloud.load_balancers(),
             cloud.snapshots(),
             pools,
+            tags,
         )
         .await?;
 
@@ -59,8 +69,16 @@ impl Inventory {
             load_balancers.into_iter().partition(LoadBalancer::is_global);
         snapshots.sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
         let pool_members = pools.into_iter().flat_map(|pool| pool.members.into_keys()).collect();
+        let tags = tags.into_iter().map(|tag| tag.name).collect();
         let at = cloud.clock().now();
-        Ok((Self { droplets, load_balancers, snapshots, pool_members, at }, global))
+        Ok((Self { droplets, load_balancers, snapshots, pool_members, tags, at }, global))
+    }
+
+    /// Returns a tag as the account spells it. A tag keeps the upper and lower case that it was
+    /// created with, and a URL only finds it in that spelling.
+    pub(crate) fn spelling_of(&self, tag: &str) -> String {
+        let known = self.tags.iter().find(|known| known.eq_ignore_ascii_case(tag));
+        known.map_or(tag, String::as_str).to_owned()
     }
 
     /// Returns the droplets that an interrupted run has powered off.

@@ -15,6 +15,20 @@ pub fn resource_name(tag: &str, kind: &str) -> String {
     format!("{}-{kind}", tag.replace([':', '_'], "-"))
 }
 
+/// Returns the name for a cluster's new load balancer.
+pub fn balancer_name(tag: &str) -> String {
+    resource_name(tag, "lb").trim_start_matches('-').to_owned()
+}
+
+/// Returns true if a load balancer can have this name, by the rule that DigitalOcean's controller
+/// for Kubernetes documents.
+pub fn is_balancer_name(name: &str) -> bool {
+    name.len() <= 255
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && !name.ends_with('-')
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '.' || c == '-')
+}
+
 /// Returns the name, with a number if it is taken.
 pub fn unused(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let numbered = (2..).map(|number| format!("{name}-{number}"));
@@ -52,6 +66,13 @@ mod tests {
             assert_eq!(stem(droplet), name);
         }
         assert_eq!(unused("web", |name| name == "web" || name == "web-2"), "web-3");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_tag_gives_a_valid_name_for_a_load_balancer(tag in "[a-bA-B0-1_:-]{1,8}") {
+            proptest::prop_assert!(is_balancer_name(&balancer_name(&tag)));
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! same proposal, so that an interrupted run can be repeated.
 
 use super::inventory::{Configured, Inventory, is_manual, is_member};
-use super::names::{clone_prefix, resource_name, stem, unused};
+use super::names::{balancer_name, clone_prefix, is_balancer_name, stem, unused};
 use super::snapshot_choice::{ClusterParts, choose_snapshot};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{
@@ -101,6 +101,10 @@ pub enum ProposalError {
         balancer: String,
         droplet: String,
     },
+    /// A new load balancer cannot have this name.
+    InvalidBalancerName(String),
+    /// A health check cannot request this path.
+    InvalidHealthPath(String),
 }
 
 impl ToAdvice for ProposalError {
@@ -135,6 +139,15 @@ impl ToAdvice for ProposalError {
                 "the load balancer {balancer:?} cannot reach {droplet}, which is in another region or \
          VPC. Choose another load balancer with --load-balancer"
             ),
+            Self::InvalidBalancerName(name) => advise!(
+                "there is no load balancer {name:?}, and a new one cannot have that name. Give \
+                 --load-balancer a name of at most 255 letters, digits, dots and dashes, which \
+                 starts with a letter or digit, and does not end with a dash"
+            ),
+            Self::InvalidHealthPath(path) => advise!(
+                "the health check cannot request {path:?}. Give --health-path a path that starts \
+                 with a slash and has only ASCII characters without spaces, such as /health"
+            ),
         }
     }
 }
@@ -160,6 +173,7 @@ pub fn propose(
         Some(tag) => tag.to_owned(),
         None => choose_tag(inventory, configured, base, &others),
     };
+    let tag = inventory.spelling_of(&tag);
     let name = match &options.name {
         Some(name) => name.clone(),
         None => unused(&tag, |name| configured.names.iter().any(|taken| taken == name)),
@@ -175,6 +189,11 @@ pub fn propose(
         Some(balancer) => Wanted::Found(balancer.clone()),
         None => Wanted::Missing(new_balancer(inventory, options, base, &tag)),
     };
+    if let Wanted::Missing(new) = &load_balancer
+        && !options.is_without_load_balancer
+    {
+        check_new_balancer(new)?;
+    }
 
     Ok(Proposal {
         name,
@@ -412,7 +431,7 @@ fn choose_tag(
         .filter(|tag| !is_reserved_tag(tag) && !is_used_outside(tag))
         .collect();
     let name = stem(&base.name);
-    if fitting.contains(&&name) {
+    if fitting.iter().any(|tag| tag.eq_ignore_ascii_case(&name)) {
         return name;
     }
     if let Some(&tag) = fitting.first() {
@@ -420,7 +439,9 @@ fn choose_tag(
     }
 
     // The droplets of the cluster may have the new tag already, from an interrupted run.
-    unused(&name, |tag| is_used_outside(tag) || configured.tags.iter().any(|taken| taken == tag))
+    let is_configured =
+        |tag: &str| configured.tags.iter().any(|taken| taken.eq_ignore_ascii_case(tag));
+    unused(&name, |tag| is_used_outside(tag) || is_configured(tag))
 }
 
 fn new_balancer(
@@ -433,14 +454,26 @@ fn new_balancer(
         |name: &str| inventory.load_balancers.iter().any(|balancer| balancer.name == name);
     let name = options.load_balancer.clone();
     NewLoadBalancer {
-        name: name.unwrap_or_else(|| unused(&resource_name(tag, "lb"), is_taken)),
+        name: name.unwrap_or_else(|| unused(&balancer_name(tag), is_taken)),
         region: base.region.clone(),
         vpc: base.vpc.clone(),
         // The load balancer has its own tag, so a droplet can leave it and keep the tag that
         // firewalls and databases trust.
-        tag: format!("{SERVING}{tag}"),
+        tag: inventory.spelling_of(&format!("{SERVING}{tag}")),
         port: options.port.unwrap_or(80),
         health_path: options.health_path.clone().unwrap_or_else(|| "/".to_owned()),
         certificate_id: None,
     }
+}
+
+/// Finds the mistakes that DigitalOcean would only refuse after the earlier steps.
+fn check_new_balancer(new: &NewLoadBalancer) -> Result<(), ProposalError> {
+    if !is_balancer_name(&new.name) {
+        return Err(ProposalError::InvalidBalancerName(new.name.clone()));
+    }
+    let path = &new.health_path;
+    if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(ProposalError::InvalidHealthPath(path.clone()));
+    }
+    Ok(())
 }

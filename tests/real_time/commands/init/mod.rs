@@ -88,6 +88,39 @@ fn one_command_turns_a_droplet_into_a_cluster_that_can_be_scaled() {
 }
 
 #[test]
+fn a_tag_keeps_the_spelling_that_the_account_has() {
+    for flags in [&[][..], &["--tag", "WEB"]] {
+        let (api, home) = (account(PLAIN), Home::new());
+        for tag in ["Web", "dropscale-serving:web"] {
+            api.world.with(|world| world.create_tag(tag)).unwrap();
+        }
+        let (code, document, err) = home.run(&api, &[&["init", "--yes"], flags].concat());
+        assert_eq!((code, &document["tag"]), (0, &json!("Web")), "{err}");
+        let (code, _, err) = home.run(&api, &["up", "--yes"]);
+        assert_eq!((code, api.members().len()), (0, 2), "{err}");
+    }
+}
+
+#[test]
+fn an_invalid_name_or_path_of_the_load_balancer_is_refused_before_any_change() {
+    let (api, home) = (account(PLAIN), Home::new());
+    for flag in [
+        "--load-balancer=web_lb",
+        "--load-balancer=-web",
+        "--load-balancer=web-",
+        "--health-path=healthz",
+        "--health-path=/a b",
+    ] {
+        let (code, _, err) = home.run(&api, &["init", "--yes", flag]);
+        assert!(code == 2 && err.contains(flag.split('=').next().unwrap()), "{err}");
+    }
+    assert!(api.is_unchanged());
+
+    let (code, document, err) = home.run(&api, &["init", "--yes", "--tag", "_web"]);
+    assert_eq!((code, &document["load_balancer"]), (0, &json!("web-lb")), "{err}");
+}
+
+#[test]
 fn the_maximum_fits_the_account_and_the_load_balancer() {
     let cases = [
         (format!("{PLAIN}\naccount.droplet_limit = 3"), 3),
