@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dropscale::cluster::ToAdvice;
 use dropscale::control::setup::{
     Builder, Cluster, Configured, InitOptions, Inventory, SetupError, propose,
 };
@@ -33,10 +34,14 @@ impl Account {
     }
 
     fn with_snapshot_time(time: &str) -> Self {
+        Self::with_times(time, "")
+    }
+
+    fn with_times(time: &str, more: &str) -> Self {
         let text = format!(
             "description = \"a test\"\nhistory = \"10m\"\ncluster = {{ plain = true, base = \
              \"web-1\" }}\nsnapshot = {{ time = \"{time}\" }}\nlimits = {{ hour = 0, minute = 0 \
-             }}\n[workload]\nbase = 40.0\n"
+             }}\n{more}\n[workload]\nbase = 40.0\n"
         );
         let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let scenario = Scenario::parse(&text, "test").unwrap();
@@ -91,6 +96,23 @@ async fn one_droplet_becomes_a_cluster() {
         cluster,
         "the second run only finds it"
     );
+    assert_eq!(account.resources(), COMPLETE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_a_new_load_balancer_ends_and_can_be_continued() {
+    let account = Account::with_times("1m", "load_balancer.starts_in = '18m'");
+    let started_at = tokio::time::Instant::now();
+    let error = account.set_up(false).await.unwrap().unwrap_err();
+    assert!((10..13).contains(&(started_at.elapsed().as_secs() / 60)));
+
+    let text = error.to_advice().plain();
+    for words in ["web-lb", "is billed", "web-snapshot", "delete this one at https://"] {
+        assert!(text.contains(words), "{text}");
+    }
+    assert_eq!(account.resources(), COMPLETE, "nothing is deleted");
+
+    assert!(account.set_up(false).await.unwrap().unwrap().is_healthy);
     assert_eq!(account.resources(), COMPLETE);
 }
 

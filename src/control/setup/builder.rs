@@ -10,13 +10,16 @@ use crate::control::observe::health;
 use crate::io::cloud::{Cloud, CloudError, NewLoadBalancer};
 use crate::model::cluster::{
     Advice, Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, ToAdvice, advise,
-    elapsed,
+    elapsed, format_duration,
 };
 use crate::util::advice::dropscale;
 
 /// The shortest and the longest delay between two requests for the state of a new resource.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
+
+/// How long to wait for a new load balancer's address. Some load balancers never get one.
+const ADDRESS_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// How long to wait for a passed health check, which the API reports up to four minutes late.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
@@ -29,6 +32,11 @@ pub enum SetupError {
     SnapshotFailed,
     /// DigitalOcean could not create the load balancer.
     BalancerFailed(String),
+    /// The load balancer is still being created, long after it should have been ready.
+    BalancerStuck {
+        balancer: Box<LoadBalancer>,
+        snapshot: String,
+    },
     Stopped,
     /// A droplet could not be powered on again.
     StillOff {
@@ -52,6 +60,14 @@ impl ToAdvice for SetupError {
                 "the load balancer {name:?} has an error. Delete it in the control panel, and run \
                  {} again",
                 dropscale("init")
+            ),
+            Self::BalancerStuck { balancer, snapshot } => advise!(
+                "the load balancer {} still has no address after {}, and may never get one. It is \
+                 billed, and so is the snapshot {snapshot}. To wait longer, repeat the same \
+                 command. To get a new load balancer, first delete this one at {}",
+                balancer.name,
+                format_duration(ADDRESS_TIMEOUT),
+                balancer.page()
             ),
             Self::Stopped => advise!("stopped. {}", Self::how_to_continue()),
             Self::StillOff { name, id, error } => advise!(
@@ -125,6 +141,10 @@ impl<'a> Builder<'a> {
 
         (self.on_stage)(BuildStage::Health);
         let load_balancer = self.wait_for_address(balancer).await?;
+        if load_balancer.status == "new" {
+            let balancer = Box::new(load_balancer);
+            return Err(SetupError::BalancerStuck { balancer, snapshot: snapshot.name });
+        }
         let is_healthy =
             if is_new_member { self.wait_for_health(&load_balancer, base).await } else { true };
         Ok(Cluster { snapshot, load_balancer, is_healthy })
@@ -215,6 +235,7 @@ impl<'a> Builder<'a> {
             .find(|balancer| balancer.name == wanted.name && balancer.selects(&wanted.tag)))
     }
 
+    /// Returns the load balancer once it is ready, or as it is when the time is up.
     async fn wait_for_address(
         &self,
         mut balancer: LoadBalancer,
@@ -222,8 +243,11 @@ impl<'a> Builder<'a> {
         if balancer.status == "new" {
             self.say(&format!("Waiting until {} has its address", balancer.name));
         }
+        let started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
-        while balancer.status == "new" {
+        while balancer.status == "new"
+            && elapsed(started_at, self.cloud.clock().now()) < ADDRESS_TIMEOUT
+        {
             delays.wait().await;
             balancer = self.cloud.load_balancer(&balancer.id).await?;
         }

@@ -526,7 +526,7 @@ async fn build(
             return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
         }
         let result = builder.build(proposal, power_off, &stop).await;
-        if matches!(result, Err(SetupError::BalancerFailed(_))) {
+        if matches!(result, Err(SetupError::BalancerFailed(_) | SetupError::BalancerStuck { .. })) {
             console.board(steps::show_failed_balancer);
         }
         let Cluster { snapshot, load_balancer, is_healthy } = result?;
