@@ -67,6 +67,7 @@ use crate::app::program::lookup::{Lookup, Opened};
 pub(crate) use crate::app::program::options::Global;
 pub use crate::app::program::options::Output;
 use crate::app::program::printable::print_error;
+use crate::app::program::refusals::{RefusalReport, way_on};
 use crate::app::program::session::{Session, block_on};
 use crate::app::program::settle::{change, settling};
 use crate::app::program::subject::Subject;
@@ -128,8 +129,8 @@ pub fn run(cli: &Cli) -> Exit {
         Some(_) => console.with_screen(true, environment),
     };
 
-    let invocation = Invocation { global, environment, console };
-    let exit = match invocation.run_logged(cli.command.as_ref()) {
+    let invocation = Invocation { global, environment, console, command: cli.command.as_ref() };
+    let exit = match invocation.run_logged() {
         Ok(exit) => exit,
         Err(failure) => {
             let flags = ClusterFlags::as_given(global).with_variables(environment);
@@ -146,11 +147,13 @@ struct Invocation<'a> {
     global: &'a Global,
     environment: &'a Environment,
     console: Console,
+    command: Option<&'a CliCommand>,
 }
 
 impl Invocation<'_> {
     /// Runs the command, with a log file if there is one.
-    fn run_logged(self, command: Option<&CliCommand>) -> Result<Exit, Failure> {
+    fn run_logged(self) -> Result<Exit, Failure> {
+        let command = self.command;
         let log_file = match &self.global.log_file {
             Some(path) => {
                 let has_all_clusters = matches!(command, Some(CliCommand::Auto(args)) if args.all);
@@ -178,7 +181,7 @@ impl Invocation<'_> {
 
     fn dispatch(self, command: &CliCommand) -> Result<Exit, Failure> {
         use CliCommand as C;
-        let Self { global, environment, console } = self;
+        let Self { global, environment, console, .. } = self;
         let operate = |kind, name, consent| {
             self.change_slowly(async |session| {
                 Box::pin(scale::run(kind, name, consent, session, console)).await
@@ -297,7 +300,8 @@ impl Invocation<'_> {
         self,
         run: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
-        change(&self.open()?, self.console, run)
+        let session = self.open()?;
+        self.report_refusals(change(&session, self.console, run), &session)
     }
 
     /// Like [`Self::change`], for a command that waits for droplets and may outlast its token.
@@ -307,7 +311,22 @@ impl Invocation<'_> {
     ) -> Result<Exit, Failure> {
         let session = self.open()?;
         self.warn_of_expiry(&session);
-        change(&session, self.console, run)
+        self.report_refusals(change(&session, self.console, run), &session)
+    }
+
+    /// Follows a command's result with the writes that DigitalOcean has refused, if there are any.
+    fn report_refusals(
+        self,
+        result: Result<Exit, Failure>,
+        session: &Session,
+    ) -> Result<Exit, Failure> {
+        use CliCommand as C;
+        let is_growth = matches!(self.command, Some(C::Up(_) | C::Scale(_) | C::Auto(_)));
+        let log = session.client.write_log();
+        match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), is_growth)) {
+            Some(report) => Ok(report.conclude(result, &session.command_flags, self.console)),
+            None => result,
+        }
     }
 
     fn warn_of_expiry(self, session: &Session) {
@@ -322,7 +341,7 @@ impl Invocation<'_> {
         wanted: Lookup<'_>,
         run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
-        let Self { global, environment, console } = self;
+        let Self { global, environment, console, .. } = self;
         self.block_on(Box::pin(async {
             run(Opened::find(wanted, global, environment, console).await?.subject()).await
         }))

@@ -17,6 +17,7 @@ pub mod open_files;
 pub mod options;
 pub(crate) mod printable;
 mod printer;
+pub(crate) mod refusals;
 mod request_cache;
 pub mod screen;
 #[cfg(test)]

@@ -49,6 +49,12 @@ pub enum SetupError {
 impl ToAdvice for SetupError {
     fn to_advice(&self) -> Advice {
         match self {
+            // Another run would be refused too. The report of the refusal has the way on.
+            Self::Cloud(error) if error.is_unforeseen_refusal() => error.to_string().into(),
+            // The error's own advice is about a configuration, which does not exist yet.
+            Self::Cloud(error) if error.is_not_found() => {
+                advise!("{error}. {}", Self::how_to_continue())
+            }
             Self::Cloud(error) => {
                 advise!("{}. Run {} again to continue", error.explain(), dropscale("init"))
             }
@@ -159,7 +165,9 @@ impl<'a> Builder<'a> {
         let base = proposal.base.id;
         match &proposal.load_balancer {
             Wanted::Missing(wanted) => {
-                self.cloud.add_tag(&wanted.tag, base).await?;
+                if !proposal.base.has_tag(&wanted.tag) {
+                    self.cloud.add_tag(&wanted.tag, base).await?;
+                }
                 self.create_load_balancer(wanted).await
             }
             Wanted::Found(balancer) => {

@@ -184,7 +184,9 @@ async fn order(
     if is_rejected && !is_forbidden {
         // The order of another run may have taken the name.
         let other_order = find_order(client, request).await?;
-        return other_order.ok_or(CertificateError::Rejected(error));
+        let certificate = other_order.ok_or(CertificateError::Rejected(error))?;
+        client.forget_refused_order(request);
+        return Ok(certificate);
     }
     Err(error.into())
 }

@@ -16,6 +16,7 @@ mod looking;
 mod output;
 mod progress;
 mod reboot;
+mod refused_writes;
 mod rehearse;
 mod report;
 mod scale;

@@ -3,13 +3,14 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{ApiError, ApiFault, Scenario};
 
 use crate::cloud::server::{Server, closed_port, with_headers};
 use crate::commands::program;
 use crate::poll;
-use crate::simulated_api::Api;
+use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 
 fn notify(home: &Path, receivers: &str, variables: &[(&str, &str)]) -> String {
     let api = Api::new(0, 0.05);
@@ -104,6 +105,49 @@ fn each_receiver_hears_of_an_errored_load_balancer_under_a_name_that_it_lists() 
         poll::until("notification", || !receiver.asked().is_empty());
         let message: serde_json::Value = serde_json::from_str(&receiver.asked()[0].body).unwrap();
         assert_eq!(message["event"], event);
+    }
+}
+
+#[test]
+fn a_refusal_is_reported_with_its_advice_and_only_the_log_has_the_request() {
+    let (api, clock) = Api::with_late_clock(&scenario(1, 0.9));
+    api.world.with(|world| {
+        world.inject(|call| match (call.method, call.path.as_str()) {
+            ("POST", "/v2/droplets") => {
+                ApiFault::Error(ApiError::unprocessable("7 are invalid key identifiers"))
+            }
+            _ => ApiFault::None,
+        });
+    });
+    let user_data = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&user_data, "hunter2").unwrap();
+    let receiver = Server::always(200, "ok");
+    let config = format!(
+        "notify = [{{ webhook = '{}' }}]\n{}[clusters.web.clone]\nuser_data_file = '{}'",
+        receiver.address,
+        super::cluster("web", "web"),
+        user_data.path().display()
+    );
+    let mut service = super::Service::start(&api, &config, &[]);
+
+    let line = service.wait_for("DigitalOcean rejected POST /v2/droplets");
+    let sent = line["sent"].as_str().unwrap();
+    assert!(sent.contains("vpc_uuid") && !sent.contains("hunter2"), "{line}");
+
+    poll::until("failure tag", || !api.tags("base", "dropscale-failed:").is_empty());
+    poll::until("end of the lock", || api.tags("base", "dropscale:claim:").is_empty());
+
+    // Only a failure that has lasted for five minutes is reported. No service sees the clock jump.
+    service.child.kill().unwrap();
+    service.child.wait().unwrap();
+    clock.skip(SKIPPED_TIME + Duration::from_secs(20));
+    let _service = super::Service::start(&api, &config, &[]);
+    let bodies = || receiver.asked().into_iter().map(|asked| asked.body);
+    poll::until("alert", || {
+        bodies().any(|body| body.contains("cannot_scale") && body.contains("`clone.ssh_keys`"))
+    });
+    for text in bodies().chain(api.tags("base", "")) {
+        assert!(!text.contains("vpc") && !text.contains("hunter2"), "{text}");
     }
 }
 

@@ -25,6 +25,11 @@ impl Client {
         self.one::<Document, _>(ApiRequest::order_certificate(new), "certificate").await
     }
 
+    /// Notes that an order was only refused because another run has made it.
+    pub(crate) fn forget_refused_order(&self, new: &NewCertificate) {
+        self.connection.forget_refusal(&ApiRequest::order_certificate(new));
+    }
+
     /// Returns the domains whose DNS the account manages.
     pub(crate) async fn dns_zones(&self) -> Result<Vec<String>> {
         let request = ApiRequest::get(&["domains"], "domain:read");

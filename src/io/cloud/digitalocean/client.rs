@@ -14,7 +14,7 @@ use super::connection::Connection;
 use super::droplets::droplets_request;
 use super::options::ClientOptions;
 use super::series_names::{droplet_series_name, load_balancer_series_name};
-use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
+use super::{AcceptedWrite, ApiUrl, Headers, WriteLog, pages, wire};
 use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet,
     NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage,
@@ -78,6 +78,11 @@ impl Client {
     /// Subscribes to future writes. Each is reported as soon as the API accepts it.
     pub(crate) fn subscribe_to_writes(&self) -> broadcast::Receiver<AcceptedWrite> {
         self.connection.writes.subscribe()
+    }
+
+    /// Returns the writes that stay refused, and what this client has bought.
+    pub(crate) fn write_log(&self) -> WriteLog {
+        self.connection.write_log().clone()
     }
 
     /// Returns true if other programs with this token seem to have used half of this minute's
@@ -197,8 +202,11 @@ impl Client {
     /// Starts an action that ends in this state: `on` or `off`. Returns `None` if the droplet is
     /// already in it.
     async fn change_power(&self, request: ApiRequest, state: &str) -> Result<Option<ActionId>> {
-        match self.start_action(request).await {
-            Err(error) if says_already(&error, state) => Ok(None),
+        match self.start_action(request.clone()).await {
+            Err(error) if says_already(&error, state) => {
+                self.connection.forget_refusal(&request);
+                Ok(None)
+            }
             started => started.map(Some),
         }
     }
@@ -223,6 +231,7 @@ impl Client {
             && let Ok(balancer) = self.load_balancer(id).await
             && droplets.iter().all(|droplet| balancer.has(*droplet) == should_be_member)
         {
+            self.connection.forget_refusal(&request);
             return Ok(());
         }
         Err(error)
@@ -372,8 +381,12 @@ impl Cloud for Client {
     }
 
     async fn create_tag(&self, tag: &str) -> Result<()> {
-        match self.connection.execute(&ApiRequest::create_tag(tag)).await {
-            Err(error) if says_already(&error, "exist") => Ok(()),
+        let request = ApiRequest::create_tag(tag);
+        match self.connection.execute(&request).await {
+            Err(error) if says_already(&error, "exist") => {
+                self.connection.forget_refusal(&request);
+                Ok(())
+            }
             other => other,
         }
     }

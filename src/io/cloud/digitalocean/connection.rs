@@ -16,7 +16,7 @@ use super::http::{Headers, Http, Response};
 use super::options::ClientOptions;
 use super::patience::{Patience, WaitListener};
 use super::rate_limit::{Admission, Priority, RateLimiter};
-use super::{ApiUrl, RetryPolicy};
+use super::{ApiUrl, RetryPolicy, Write, WriteLog};
 use crate::io::cloud::{
     ApiRequest, CloudError, CloudErrorKind, RecentRequests, Result, SentRequest, ServerClock, Usage,
 };
@@ -41,6 +41,9 @@ pub struct Connection {
     rate_limiter: Arc<Mutex<RateLimiter>>,
     patience: Arc<Mutex<Option<Patience>>>,
     recent: RecentRequests,
+    write_log: Arc<Mutex<WriteLog>>,
+    /// Whether the requests are invalid on purpose, so that their refusals are not kept.
+    is_probing: bool,
     pub writes: broadcast::Sender<AcceptedWrite>,
 }
 
@@ -74,6 +77,8 @@ impl Connection {
             ))),
             patience: Arc::default(),
             recent: RecentRequests::default(),
+            write_log: Arc::default(),
+            is_probing: false,
             writes: broadcast::Sender::new(16),
             options,
         })
@@ -81,6 +86,22 @@ impl Connection {
 
     pub fn recording_to(self, recent: &RecentRequests) -> Self {
         Self { recent: recent.clone(), ..self }
+    }
+
+    /// Returns a connection for requests that are meant to be refused.
+    pub fn probing(&self) -> Self {
+        Self { is_probing: true, ..self.clone() }
+    }
+
+    pub fn write_log(&self) -> MutexGuard<'_, WriteLog> {
+        self.write_log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a request was only refused because the account already is as it asks.
+    pub fn forget_refusal(&self, request: &ApiRequest) {
+        if let Some(write) = Write::of(request) {
+            self.write_log().note_done(&write);
+        }
     }
 
     pub fn set_patience(&self, listener: Option<Arc<dyn WaitListener>>) {
@@ -239,6 +260,11 @@ impl Connection {
             return;
         }
 
+        match result {
+            _ if self.is_probing => {}
+            Ok(response) => self.write_log().add_success(request, &response.body),
+            Err(failure) => self.write_log().add_failure(request, &failure.error, sent.id.clone()),
+        }
         self.recent.add(sent);
 
         if let Ok(response) = result

@@ -3,7 +3,8 @@
 //! `client` has the calls, `connection` sends them: `rate_limit` delays them, `http` exchanges one
 //! request for one response, `failure` finds out what an error means, and `retry` decides whether
 //! to try again. `wire` reads the JSON. `droplets` combines the lists of droplets, and `scopes`
-//! checks the token. `proxy` names the proxy of a failed connection.
+//! checks the token. `proxy` names the proxy of a failed connection. `write_log` keeps the writes
+//! that were refused.
 
 mod access;
 mod account;
@@ -26,6 +27,8 @@ mod retry;
 mod scopes;
 mod series_names;
 pub(crate) mod wire;
+mod write;
+mod write_log;
 
 pub(crate) use account::AccountStatus;
 pub use api_url::ApiUrl;
@@ -40,3 +43,5 @@ pub(crate) use proxy::{explain_connection, name_proxy};
 pub use retry::RetryPolicy;
 pub(crate) use scopes::ScopeCheck;
 pub(crate) use series_names::ConnectionKind;
+pub(crate) use write::Write;
+pub(crate) use write_log::{Purchase, PurchaseKind, RefusedWrite, WriteLog};

@@ -97,8 +97,9 @@ impl Client {
 
     async fn check_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> ScopeCheck {
         let requests: Vec<ApiRequest> = requests.into_iter().collect();
+        let connection = self.connection.probing();
         let results =
-            future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
+            future::join_all(requests.iter().map(|request| connection.execute(request))).await;
 
         let mut check = ScopeCheck::default();
         for (request, result) in requests.iter().zip(results) {

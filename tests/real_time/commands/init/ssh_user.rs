@@ -87,6 +87,16 @@ fn the_command_that_continues_a_failed_run_has_the_user() {
         });
     });
     let (code, _, err) = Home::new().run(&api, &["init", "--yes", "--ssh-user", "ops"]);
+    assert!(code == 1 && err.contains(" --ssh-user ops --yes`"), "{err}");
+
+    let api = account(PLAIN);
+    api.world.with(|world| {
+        world.inject(|call| match (call.method, call.path.as_str()) {
+            ("POST", "/v2/load_balancers") => ApiFault::Error(ApiError::new(402, "no")),
+            _ => ApiFault::None,
+        });
+    });
+    let (code, _, err) = Home::new().run(&api, &["init", "--yes", "--ssh-user", "ops"]);
     assert!(code == 1 && err.contains("Run `dropscale init --ssh-user ops` again"), "{err}");
 }
 

@@ -17,6 +17,7 @@ mod steps;
 mod survey;
 mod text;
 mod undo;
+mod way_on;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::planned;
 use crate::app::program::options::{Global, OutputFormat};
+use crate::app::program::refusals::{RefusalReport, by_hand};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::patient_client;
 use crate::app::program::settle::settle;
@@ -50,7 +52,7 @@ use crate::control::setup::{
     Builder, Ceiling, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError,
     SetupStep, Wanted, WantedCertificate, obtain_certificate,
 };
-use crate::io::cloud::digitalocean::{Client, ClientOptions};
+use crate::io::cloud::digitalocean::{Client, ClientOptions, Write};
 use crate::io::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud, NewLoadBalancer, Window};
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{
@@ -195,7 +197,10 @@ pub async fn run(
     }
 
     let init = Init::connect(args, global, environment, path, console)?;
-    init.power_on_droplets_left_off().await?;
+    if let Err(failure) = init.power_on_droplets_left_off().await {
+        let way_on = |write: &Write| advise!("{}. Then repeat the command", by_hand(write));
+        return init.report_refusals(Err(failure), way_on);
+    }
 
     let (inventory, global_balancers) = Inventory::read_with_global(&init.cloud).await?;
     let proposed = init.choices.propose(&inventory, &configured(&init.existing), console)?;
@@ -228,15 +233,8 @@ pub async fn run(
     }
 
     init.approve(&plan).await?;
-    if let Some(extension) = &plan.firewalls {
-        init.extend_firewalls(extension).await?;
-    }
-    let built = init.build(&plan).await.map_err(|failure| {
-        let message =
-            failure.message.map(|message| init.with_unsaved_flags(message.to_advice()).into());
-        Failure { exit: failure.exit, message }
-    })?;
-    init.finish(&plan, cluster, &built, &inventory).await
+    let result = Box::pin(init.carry_out(&plan, cluster, &inventory)).await;
+    init.report_refusals(result, |write| plan.way_on(write, args))
 }
 
 /// What all steps of `init` work with.
@@ -420,6 +418,36 @@ impl<'a> Init<'a> {
             self.check_scopes(&steps).await?;
         }
         Ok(())
+    }
+
+    async fn carry_out(
+        &self,
+        plan: &SetupPlan,
+        cluster: NewCluster,
+        inventory: &Inventory,
+    ) -> Result<Exit, Failure> {
+        if let Some(extension) = &plan.firewalls {
+            self.extend_firewalls(extension).await?;
+        }
+        let built = self.build(plan).await.map_err(|failure| {
+            let message =
+                failure.message.map(|message| self.with_unsaved_flags(message.to_advice()).into());
+            Failure { exit: failure.exit, message }
+        })?;
+        self.finish(plan, cluster, &built, inventory).await
+    }
+
+    /// Follows a result with the writes that DigitalOcean has refused, if there are any.
+    fn report_refusals(
+        &self,
+        result: Result<Exit, Failure>,
+        way_on: impl Fn(&Write) -> Advice,
+    ) -> Result<Exit, Failure> {
+        let flags = ClusterFlags::as_given(self.global);
+        match RefusalReport::new(&self.client.write_log(), |refused| way_on(&refused.write)) {
+            Some(report) => Ok(report.conclude(result, &flags, self.console)),
+            None => result,
+        }
     }
 
     async fn build(&self, plan: &SetupPlan) -> Result<Built, Failure> {
