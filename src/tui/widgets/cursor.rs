@@ -33,6 +33,7 @@ impl TimeCursor {
         let here = cursor_column.unwrap_or(present);
         let page = (self.columns / PAGE).max(1);
         let column = match action {
+            KeyAction::Left if here == present => period.newest_column(self.columns, context),
             KeyAction::Left => here.saturating_sub(1),
             KeyAction::Right => here + 1,
             KeyAction::PageUp => here.saturating_sub(page),

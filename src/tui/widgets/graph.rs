@@ -1,6 +1,7 @@
 //! Draws values as a filled area: braille with two values per column, or blocks with one. Every
 //! chart and sparkline uses it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use ratatui::buffer::Buffer;
@@ -251,40 +252,39 @@ impl Graph {
         self.area.intersection(place) == place && cells.all(|at| buffer[at].symbol() == " ")
     }
 
-    /// Writes the count of each step beside its line. If two counts would touch, the one that says more is shown.
+    /// Writes the last, the highest and the lowest count beside the line, each of them once.
     pub fn label_counts(self, buffer: &mut Buffer, counts: &[Option<f64>], top: f64, style: Style) {
         let mut steps = Step::find_all(counts);
-        steps.reverse();
-        let is_long = |step: &Step| self.x_of(step.last) - self.x_of(step.first) > step.width();
-        // Peaks and dips get their room first, and short steps on a slope last.
-        steps.sort_by_key(|step| match step.shape {
-            Shape::Peak | Shape::Dip => 0,
-            Shape::Slope if is_long(step) => 1,
-            Shape::Slope => 2,
-        });
+        let Some(last) = steps.pop() else { return };
+        let all = || steps.iter().chain([&last]).map(|step| step.count);
+        let highest = all().fold(last.count, f64::max);
+        let lowest = all().fold(last.count, f64::min);
 
-        let mut taken: Vec<Rect> = Vec::new();
-        for step in &steps {
+        // The longest step of a count has the most room for it.
+        steps.sort_by_key(|step| Reverse(step.last - step.first));
+        let with_count = |count| steps.iter().filter(move |step| step.has_count(count));
+
+        let mut labels: Vec<(f64, Rect)> = Vec::new();
+        for step in [&last].into_iter().chain(with_count(highest)).chain(with_count(lowest)) {
             let width = step.width();
             let middle = self.x_of(step.first.midpoint(step.last)).saturating_sub(width / 2);
             let x = middle.min(self.area.right().saturating_sub(width));
             // Two counts with a single column between them would read as one number.
-            if taken.iter().any(|other| x <= other.right() + 1 && other.x <= x + width + 1) {
+            let touches = |other: &Rect| x <= other.right() + 1 && other.x <= x + width + 1;
+            if labels.iter().any(|(count, place)| step.has_count(*count) || touches(place)) {
                 continue;
             }
 
             let line_y = self.y_of(step.count / top);
             let (above, below) = (line_y.saturating_sub(1), line_y + 1);
-            let rows: &[u16] = match step.shape {
-                Shape::Dip if !is_long(step) => &[below, above],
-                // Below its line, the count would seem to be that of a lower neighbour.
-                Shape::Slope if !is_long(step) => &[above],
-                _ => &[above, below],
-            };
-            let mut places = rows.iter().map(|y| Rect::new(x, *y, width, 1));
+            let is_short = self.x_of(step.last) - self.x_of(step.first) <= width;
+            // Above a short dip, the count would seem to be that of its neighbours.
+            let rows =
+                if is_short && step.has_count(lowest) { [below, above] } else { [above, below] };
+            let mut places = rows.into_iter().map(|y| Rect::new(x, y, width, 1));
             if let Some(place) = places.find(|place| self.has_room(buffer, *place)) {
                 buffer.set_span(place.x, place.y, &Span::styled(step.label(), style), width);
-                taken.push(place);
+                labels.push((step.count, place));
             }
         }
     }
@@ -353,16 +353,6 @@ struct Step {
     count: f64,
     first: usize,
     last: usize,
-    shape: Shape,
-}
-
-/// Whether a step's count is above its neighbours, below them, or between them. At the edge of the
-/// data, only the existing neighbour is compared.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Shape {
-    Peak,
-    Dip,
-    Slope,
 }
 
 impl Step {
@@ -372,20 +362,15 @@ impl Step {
         for run in counts.chunk_by(|left, right| left == right) {
             let first = end;
             end += run.len();
-            let Some(count) = run[0] else { continue };
-
-            let neighbours = [counts[..first].last(), counts.get(end)];
-            let known = || neighbours.into_iter().flatten().flatten();
-            let shape = if known().all(|other| *other < count) {
-                Shape::Peak
-            } else if known().all(|other| *other > count) {
-                Shape::Dip
-            } else {
-                Shape::Slope
-            };
-            steps.push(Self { count, first, last: end - 1, shape });
+            if let Some(count) = run[0] {
+                steps.push(Self { count, first, last: end - 1 });
+            }
         }
         steps
+    }
+
+    fn has_count(&self, count: f64) -> bool {
+        self.count.total_cmp(&count).is_eq()
     }
 
     fn label(&self) -> String {
@@ -412,18 +397,18 @@ mod tests {
     }
 
     #[test]
-    fn a_short_dip_gets_its_count_before_the_short_step_beside_it() {
-        let runs = [(6.0, 20), (9.0, 3), (8.0, 3), (6.0, 20), (3.0, 3), (6.0, 2), (9.0, 9)];
+    fn only_the_highest_the_lowest_and_the_last_count_are_written() {
+        let runs = [(6.0, 20), (9.0, 3), (8.0, 3), (6.0, 20), (3.0, 3), (6.0, 2), (7.0, 9)];
         let counts = runs.map(|(count, length)| vec![Some(count); length]).concat();
         let area = Rect::new(0, 0, 30, 5);
         let mut buffer = Buffer::empty(area);
         let shades = Shades::of(&crate::tui::Theme::default());
         let graph = Graph { area, gap_steps: 0, is_braille: true, fill: Modifier::DIM, shades };
-        graph.draw_steps(&mut buffer, &counts, 10.0, Style::new());
-        graph.label_counts(&mut buffer, &counts, 10.0, Style::new());
+        graph.draw_steps(&mut buffer, &counts, 12.0, Style::new());
+        graph.label_counts(&mut buffer, &counts, 12.0, Style::new());
 
         let symbols = area.columns().flat_map(Rect::positions).map(|at| buffer[at].symbol());
-        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "6639");
+        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "937");
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub fn lanes_within(replay: &Playback, period: Period) -> Vec<&Lane> {
         .collect()
 }
 
-/// Returns a time shortly after a period, since clones may be younger than the newest sample.
+/// Returns a time shortly after a period, because its end is rounded down, and clones may be younger.
 fn extended_end(period: Period) -> Option<Timestamp> {
     period.end.checked_add(period.range / 10).ok()
 }
@@ -245,12 +245,12 @@ impl<'a> LaneRows<'a> {
 
     /// Returns the CPU usage in each column: from the API, or else from the recording.
     fn cpu_peaks(&self, lane: &Lane, columns: usize) -> Vec<Option<f64>> {
-        let recorded = self.period.peaks(&lane.cpu, columns, Busy::High);
+        let recorded = self.period.values(&lane.cpu, columns, Busy::High);
         let history = self.context.cluster.history.droplets.get(&DropletId(lane.droplet.id));
         let Some(series) = history.and_then(|metrics| metrics.get(&Metric::Cpu)) else {
             return recorded;
         };
-        let fetched = self.period.peaks(series, columns, Busy::High);
+        let fetched = self.period.values(series, columns, Busy::High);
         fetched.into_iter().zip(recorded).map(|(fetched, recorded)| fetched.or(recorded)).collect()
     }
 

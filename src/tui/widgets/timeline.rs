@@ -192,7 +192,8 @@ impl Timeline {
         let period = self.period(context);
         let columns = self.columns.max(1);
         let Some(from) = from else {
-            return if is_forward { None } else { period.start_of(columns - 1, columns) };
+            let newest = period.newest_column(columns, context);
+            return if is_forward { None } else { period.start_of(newest, columns) };
         };
 
         let column_count = u32::try_from(columns).ok()?;

@@ -20,8 +20,8 @@ use serde_json::json;
 use super::graph::{Curve, Graph, highest};
 use super::live::droplet_values;
 use super::{
-    Period, RowSelection, Value, draw_placeholder, end_with, heading, highlight_row, indented,
-    note, panel, value,
+    Period, RowSelection, Value, draw_placeholder, heading, highlight_row, indented, note, panel,
+    value,
 };
 use crate::config::column::Column;
 use crate::control::worker::ClusterState;
@@ -539,9 +539,7 @@ impl<'a> DropletTable<'a> {
         period: Period,
     ) -> Option<Vec<Option<f64>>> {
         let series = value::series(self.context.cluster, metric, Some(member))?;
-        let values = period.values(series, graph.capacity().into(), metric.busy());
-        let current = Value::new(self.context, metric, Some(member)).get();
-        Some(end_with(values, current))
+        Some(period.values(series, graph.capacity().into(), metric.busy()))
     }
 
     /// Returns true if a release has left the droplets with different versions.

@@ -25,6 +25,7 @@ use crate::support::sample::{pairs, sample};
 
 mod advice;
 mod autoscaling;
+mod charts;
 mod commands;
 mod dialogs;
 mod headline;

@@ -28,7 +28,7 @@ fn the_droplets_are_a_line_of_steps_with_their_counts_between_the_limits() {
     assert!(has_limit("7") && has_limit("1"), "{text}");
     let beside_scale = rows.iter().flat_map(|row| row.chars().skip(6));
     let drawn: String = beside_scale.collect();
-    assert_eq!(drawn.matches(char::is_numeric).collect::<String>(), "4433", "{text}");
+    assert_eq!(drawn.matches(char::is_numeric).collect::<String>(), "43", "{text}");
     assert!(!drawn.contains('⣿'), "{text}");
 }
 
