@@ -10,15 +10,16 @@
 //!    `copies` that `pairing` finds. `left_out` accounts for the failures in all other lines, whose
 //!    `partners` it looks for. `durations` checks the unit of time, and `paths` groups similar paths into rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
-//! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date
-//!    them. `sites` tells the busiest site from the others. `traffic` finds a busy client, and
-//!    `slowness` a slow droplet.
+//! 4. `suspect` explains the failures, with `outliers` to compare droplets, `outage` to date the
+//!    failures and `extent` to count them. `sites` tells the busiest site from the others. `traffic`
+//!    finds a busy client, and `slowness` a slow droplet.
 //! 5. `rows` calculates the rows of the tables, and `text` words the summary.
 
 mod choice;
 mod copies;
 mod counted;
 mod durations;
+mod extent;
 pub mod fold;
 mod gaps;
 mod left_out;
@@ -362,6 +363,8 @@ pub struct Summary {
     busy_client: Option<BusyClient>,
     slow: Option<SlowDroplets>,
     pub gaps: Gaps,
+    /// The time of the suspect's first failure, if its requests have worked before.
+    failed_since: Option<Timestamp>,
     /// The time of the suspect's last failure, if the next one is long overdue.
     pub failed_until: Option<Timestamp>,
     /// The droplets that have logged no request.
@@ -393,7 +396,8 @@ impl Summary {
         summary.other_sites = explanation.other_sites;
         if let Some(failures) = explanation.main {
             summary.suspect = Some(failures.suspect);
-            summary.failed_until = failures.ended_at;
+            summary.failed_since = failures.dates.started_at;
+            summary.failed_until = failures.dates.ended_at;
         } else if let Some(client) = &summary.busy_client
             && !client.forwards
         {

@@ -9,8 +9,9 @@ use super::{Period, is_notable};
 /// How many times the median distance failures may be apart and still belong to an outage.
 const TIMES_THE_USUAL_DISTANCE: usize = 4;
 
-/// How many of its usual intervals between failures must pass before an outage counts as over.
-const QUIET_INTERVALS: i64 = 8;
+/// How many of its usual intervals between failures must pass without one to date an outage's start
+/// or end.
+const QUIET_INTERVALS: u8 = 8;
 
 /// The second of a request, and whether it has failed.
 #[derive(Clone, Copy)]
@@ -22,9 +23,13 @@ pub(super) struct Attempt {
 /// The time from the first to the last failure that is no stray.
 pub(super) struct Outage {
     pub seconds: RangeInclusive<i64>,
+    /// The positions of its first and last failure among the attempts, in the order of their time.
+    pub attempts: RangeInclusive<usize>,
     failures: usize,
+    /// Whether so many requests have worked before the outage that its start is no accident.
+    follows_calm: bool,
     /// Whether the failures after the outage are too many to be stray errors.
-    continues: bool,
+    pub continues: bool,
 }
 
 impl Outage {
@@ -45,9 +50,15 @@ impl Outage {
         let last = failed.windows(run_length).rfind(is_dense)?[run_length - 1];
 
         let later_failures = failed.iter().filter(|index| **index > last).count();
+        let earlier_failures = failed.iter().filter(|index| **index < first).count();
+        let own_failures = failed.len() - earlier_failures - later_failures;
+        let interval = (last - first).div_ceil(own_failures);
         Some(Self {
             seconds: attempts[first].second..=attempts[last].second,
+            attempts: first..=last,
             failures: failed.len() - later_failures,
+            follows_calm: first > usize::from(QUIET_INTERVALS) * interval
+                && !is_notable(earlier_failures, first),
             continues: is_notable(later_failures, attempts.len() - last),
         })
     }
@@ -56,12 +67,17 @@ impl Outage {
         self.seconds.end() - self.seconds.start()
     }
 
+    /// Returns the time of the first failure, unless the failures may be older than the attempts.
+    pub fn started_at(&self) -> Option<Timestamp> {
+        if self.follows_calm { Timestamp::from_second(*self.seconds.start()).ok() } else { None }
+    }
+
     /// Returns the time of the last failure, if the next one is long overdue.
     pub fn ended_at(&self, period: Period) -> Option<Timestamp> {
         let interval_s = self.length_s() / i64::try_from(self.failures).ok()? + 1;
         // A request that hangs is logged late, and Apache gives it the time of its start.
-        let quiet_s =
-            (QUIET_INTERVALS * interval_s).max(period.length().as_secs().cast_signed() / 4);
+        let quiet_s = (i64::from(QUIET_INTERVALS) * interval_s)
+            .max(period.length().as_secs().cast_signed() / 4);
         if self.continues || period.until.as_second() - self.seconds.end() < quiet_s {
             return None;
         }

@@ -4,10 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-
 use super::counted::{Counted, DropletLog};
-use super::outage::{Attempt, Outage};
+use super::extent::{Dates, Extent, Requests, find_outage};
+use super::outage::Outage;
 use super::outliers::find_outliers;
 use super::sites::find_other_failing_sites;
 use super::tally::{Field, Record};
@@ -30,7 +29,7 @@ const MIN_SHARE_OF_ALL_LOGS: f64 = 0.01;
 /// How long unanswered requests must last to be a hang. A departing visitor aborts some briefly.
 const MIN_HANG_S: i64 = 10;
 
-/// What stands out in the logs.
+/// What stands out in the logs. Its counts only cover the time of the failures.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Suspect {
     /// These droplets fail on paths that work on the others.
@@ -38,6 +37,8 @@ pub enum Suspect {
         ids: Vec<DropletId>,
         names: Vec<String>,
         own: Counts,
+        /// Like `own`, without the good requests since the last failure.
+        until_last_failure: Counts,
         others: Counts,
         /// The log that the counts are from, if the logs of other sites would hide the failures.
         log: Option<String>,
@@ -77,11 +78,11 @@ impl Suspect {
     }
 }
 
-/// A suspect, and the time of its last failure if the next one is long overdue.
+/// A suspect, and when it has failed.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Failures {
     pub suspect: Suspect,
-    pub ended_at: Option<Timestamp>,
+    pub dates: Dates,
 }
 
 /// The failures of a site that is not the busiest.
@@ -97,9 +98,6 @@ pub(super) struct Explanation {
     pub main: Option<Failures>,
     pub other_sites: Vec<OtherSite>,
 }
-
-/// The requests that a rule is about.
-type Requests<'a> = Vec<(&'a Record, RequestFacts)>;
 
 /// Judges the busiest site, and then each other one that fails. Nothing is known about the `unread`
 /// droplets.
@@ -154,30 +152,29 @@ fn find_droplets(counted: &Counted, log: Option<&str>) -> Option<Failures> {
         }
 
         let ids: Vec<DropletId> = suspects.iter().map(|droplet| droplet.id).collect();
-        let others = counted.droplets.iter().filter(|droplet| !ids.contains(&droplet.id));
-        let requests = || suspects.iter().flat_map(|droplet| droplet.requests());
+        let requests = suspects.iter().flat_map(|droplet| droplet.requests()).collect();
+        let Extent { dates, counts, until_last_failure, .. } =
+            Extent::measure(requests, &is_wrong, counted.period);
         let suspect = Suspect::Droplets {
             names: suspects.iter().map(|droplet| droplet.name.to_owned()).collect(),
-            own: Counts::of(requests()),
-            others: Counts::of(others.flat_map(DropletLog::requests)),
+            own: counts,
+            until_last_failure,
+            others: count_others(counted, &ids, dates),
             log: log.map(str::to_owned),
             ids,
         };
-        let outage = find_outage(&requests().collect(), &is_wrong);
-        return Some(Failures {
-            suspect,
-            ended_at: outage.and_then(|it| it.ended_at(counted.period)),
-        });
+        return Some(Failures { suspect, dates });
     }
     None
 }
 
-fn find_outage(requests: &Requests, is_wrong: &dyn Fn(Outcome) -> bool) -> Option<Outage> {
-    let attempts = requests.iter().map(|(record, request)| Attempt {
-        second: record.second,
-        has_failed: is_wrong(request.outcome),
-    });
-    Outage::find(attempts.collect())
+/// Counts the requests of the other droplets between the dates. On a quiet site they may have had
+/// none then, and the whole period has to do.
+fn count_others(counted: &Counted, suspects: &[DropletId], dates: Dates) -> Counts {
+    let others = counted.droplets.iter().filter(|droplet| !suspects.contains(&droplet.id));
+    let requests = || others.clone().flat_map(DropletLog::requests);
+    let meanwhile = Counts::of(requests().filter(|(record, _)| dates.contain(record.second)));
+    if meanwhile.with_status > 0 { meanwhile } else { Counts::of(requests()) }
 }
 
 #[derive(Clone, Copy)]
@@ -319,26 +316,22 @@ impl<'a> Rules<'a> {
         }
 
         let is_of_path = |record: &Record| self.counted.index(record, Field::Path) == worst;
-        let (place, ended_at) = self.locate(&is_of_path, Outcome::Failed);
-        let suspect = Suspect::Path { name: names.name(worst).to_owned(), own, place };
-        Some(Failures { suspect, ended_at })
+        let (place, Extent { counts, dates, .. }) = self.locate(&is_of_path, Outcome::Failed);
+        let suspect = Suspect::Path { name: names.name(worst).to_owned(), own: counts, place };
+        Some(Failures { suspect, dates })
     }
 
     fn widespread(self, outcome: Outcome) -> Failures {
-        let (place, ended_at) = self.locate(&|_| true, outcome);
+        let (place, Extent { counts, dates, .. }) = self.locate(&|_| true, outcome);
         let log = self.log.map(str::to_owned);
-        Failures { suspect: Suspect::Widespread { outcome, own: self.total, place, log }, ended_at }
+        Failures { suspect: Suspect::Widespread { outcome, own: counts, place, log }, dates }
     }
 
-    /// Returns the droplets on which the selected requests have `outcome`, and when that ended.
-    fn locate(
-        self,
-        is_meant: &dyn Fn(&Record) -> bool,
-        outcome: Outcome,
-    ) -> (Place, Option<Timestamp>) {
+    /// Returns the droplets on which the selected requests have `outcome`, and when they had it.
+    fn locate(self, is_meant: &dyn Fn(&Record) -> bool, outcome: Outcome) -> (Place, Extent) {
         let requests: Requests = self.counted.requests().filter(|(it, _)| is_meant(it)).collect();
-        let outage = find_outage(&requests, &|other| other == outcome);
-        let overall = Counts::of(requests.into_iter());
+        let overall = Counts::of(requests.iter().copied());
+        let extent = Extent::measure(requests, &|other| other == outcome, self.counted.period);
 
         let mut place = Place { out_of: self.counted.droplets.len(), ..Place::default() };
         for droplet in &self.counted.droplets {
@@ -347,11 +340,11 @@ impl<'a> Rules<'a> {
             let share = |counts: Counts| counts.share(counts.with(outcome)).unwrap_or(0.0);
             if own.with(outcome) > 0 && share(own) * MIN_RATIO >= share(overall) {
                 place.names.push(droplet.name.to_owned());
-            } else if !self.is_other_site && self.lacks_log(droplet, outage.as_ref()) {
+            } else if !self.is_other_site && self.lacks_log(droplet, extent.outage.as_ref()) {
                 place.without_logs += 1;
             }
         }
-        (place, outage.and_then(|outage| outage.ended_at(self.counted.period)))
+        (place, extent)
     }
 
     /// Returns true if nothing shows how a droplet has fared during an outage.

@@ -142,7 +142,45 @@ fn failures_that_have_stopped_are_in_the_past() {
     for second in 0..25 {
         tally.add(DropletId(3), at(second), "nginx", &request("/", 500));
     }
-    expect(tally, "web3 failed 20% of its requests, the others 0%, until 00:00:24");
+    expect(tally, "web3 failed 50% of its requests, the others 0%, until 00:00:24");
+}
+
+/// Returns a site on which web3 fails every request, and all droplets `/pay`, in these seconds.
+fn failing_in(web3: Range<i64>, pay: Range<i64>) -> Tally {
+    let mut tally = Tally::default();
+    add(&mut tally, &[1, 2], 400, &request("/", 200));
+    tally.add_droplet(DropletId(3), "web3");
+    for second in (0..END_S).flat_map(|second| [second; 4]) {
+        let status = |seconds: &Range<i64>| if seconds.contains(&second) { 500 } else { 200 };
+        tally.add(DropletId(3), at(second), "nginx", &request("/", status(&web3)));
+        for &id in ALL.iter().filter(|_| !pay.is_empty()) {
+            tally.add(DropletId(id), at(second), "nginx", &request("/pay", status(&pay)));
+        }
+    }
+    tally
+}
+
+#[test]
+fn a_share_only_covers_the_time_of_the_failures() {
+    let droplet = "100% of its requests, the others 0%";
+    expect(failing_in(90..END_S, 0..0), &format!("web3 fails {droplet}, since 00:01:30"));
+    expect(failing_in(20..40, 0..0), &format!("web3 failed {droplet}, from 00:00:20 to 00:00:39"));
+    expect(
+        failing_in(0..0, 80..END_S),
+        "GET /pay fails on all droplets, in 100% of its requests, since 00:01:20",
+    );
+}
+
+proptest! {
+    #[test]
+    fn the_recorded_share_does_not_depend_on_when_the_logs_are_read(
+        start in 3..90_i64,
+        length in 6..END_S,
+    ) {
+        let summary = summarise(&mut failing_in(start..start + length, 0..0));
+        let claim = summary.suspect.and_then(|suspect| suspect.past_claim());
+        prop_assert_eq!(claim.as_deref(), Some("web3 failed 100% of its requests"));
+    }
 }
 
 #[test]
@@ -295,7 +333,7 @@ fn stray_errors_place_and_date_nothing() {
     for second in (0..25).chain([60, 95]) {
         ended.add(DropletId(3), at(second), "nginx", &request("/", 500));
     }
-    expect(ended, "web3 failed 8.3% of its requests, the others 0%, until 00:00:24");
+    expect(ended, "web3 failed 25% of its requests, the others 0%, until 00:00:24");
 
     let strays =
         site(&[(&[3], 100, "/pay", 500), (&[1], 1, "/pay", 500), (&[1, 2], 8, "/pay", 200)]);
@@ -320,7 +358,7 @@ fn a_droplet_is_not_accused_of_a_time_that_the_others_have_not_logged() {
         tally.add(DropletId(3), at(second), "nginx", &request("/", 500));
         tally.add(DropletId(1), at(second + 50), "nginx", &request("/", 200));
     }
-    expect(tally, "25% of the requests failed, on all droplets with logs, until 00:00:49");
+    expect(tally, "50% of the requests failed, on all droplets with logs, until 00:00:49");
 }
 
 #[test]
@@ -391,7 +429,7 @@ fn a_rotated_file_and_a_log_with_another_name_are_no_other_sites() {
         }
     }
     assert_eq!(summarise(&mut tally).notes_of_other_sites(&TimeZone::UTC), [""; 0]);
-    expect(tally, "30% of the requests failed, on all droplets, until 00:00:29");
+    expect(tally, "100% of the requests failed, on all droplets, until 00:00:29");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use super::extent::Dates;
 use super::gaps::{Shortfall, Silence};
 use super::slowness::{Percentile, SlowDroplets};
 use super::suspect::{Failures, OtherSite};
@@ -63,7 +64,8 @@ impl Summary {
     }
 
     fn failure_sentence(&self, zone: &TimeZone) -> Option<Sentence> {
-        Failures { suspect: self.suspect.clone()?, ended_at: self.failed_until }.sentence(zone)
+        let dates = Dates { started_at: self.failed_since, ended_at: self.failed_until };
+        Failures { suspect: self.suspect.clone()?, dates }.sentence(zone)
     }
 
     /// Returns a note for each failing site besides the busiest one.
@@ -110,8 +112,8 @@ impl Summary {
 
 impl Failures {
     fn sentence(&self, zone: &TimeZone) -> Option<Sentence> {
-        let tense = if self.ended_at.is_some() { Tense::Past } else { Tense::Present };
-        let (claim, mut detail) = match &self.suspect {
+        let tense = if self.dates.ended_at.is_some() { Tense::Past } else { Tense::Present };
+        let (claim, detail) = match &self.suspect {
             Suspect::Droplets { names, own, others, log, .. } => {
                 let (claim, detail) = describe_droplets(names, *own, *others, tense);
                 (claim, in_log(log.as_deref()) + &detail)
@@ -134,10 +136,25 @@ impl Failures {
             }
             Suspect::Client(_) => return None,
         };
-        if let Some(at) = self.ended_at {
-            detail = format!("{detail}, until {}", clock(at, zone));
+        Some(Sentence {
+            topic: Topic::Failures,
+            claim,
+            detail: detail + &self.dates.describe(zone),
+        })
+    }
+}
+
+impl Dates {
+    /// Returns the end of a sentence, which starts with its punctuation.
+    fn describe(self, zone: &TimeZone) -> String {
+        match (self.started_at, self.ended_at) {
+            (None, None) => String::new(),
+            (Some(start), None) => format!(", since {}", clock(start, zone)),
+            (None, Some(end)) => format!(", until {}", clock(end, zone)),
+            (Some(start), Some(end)) => {
+                format!(", from {} to {}", clock(start, zone), clock(end, zone))
+            }
         }
-        Some(Sentence { topic: Topic::Failures, claim, detail })
     }
 }
 
@@ -178,8 +195,9 @@ impl Suspect {
     /// Says what stood out, without the name of a path or a client. Widespread failures have no cause.
     pub(crate) fn past_claim(&self) -> Option<String> {
         match self {
-            Self::Droplets { names, own, others, .. } => {
-                let (claim, _) = describe_droplets(names, *own, *others, Tense::Past);
+            Self::Droplets { names, until_last_failure, others, .. } => {
+                let (claim, _) =
+                    describe_droplets(names, *until_last_failure, *others, Tense::Past);
                 Some(claim)
             }
             Self::Path { place, .. } => Some(format!("one path failed on {place}")),

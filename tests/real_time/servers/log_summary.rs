@@ -77,13 +77,13 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
     assert_eq!(calm["suspect"], Value::Null);
 
     let failing = summary_after(40, &["web002"], "GET /", BROWSER, "500");
-    assert_eq!(failing["sentence"], "web002 fails 50% of its requests, the others 0%");
+    expect_start(&failing, "web002 fails 100% of its requests, the others 0%, since ");
 
     let hanging = summary_after(10, &["web001"], "GET /", BROWSER, "hang");
-    assert_eq!(hanging["sentence"], "web001 leaves 20% of its requests unanswered, the others 0%");
+    expect_start(&hanging, "web001 leaves 100% of its requests unanswered, the others 0%, since ");
 
     let behind_caddy = summary_after(40, &["web003"], "GET /", BROWSER, "crash");
-    assert_eq!(behind_caddy["sentence"], "web003 fails 50% of its requests, the others 0%");
+    expect_start(&behind_caddy, "web003 fails 100% of its requests, the others 0%, since ");
 
     let path = summary_after(10, &DROPLETS, "POST /checkout?key=secret", BROWSER, "crash");
     assert_eq!(path["sentence"], "POST /checkout fails on all droplets, in 100% of its requests");
@@ -284,4 +284,9 @@ fn all_current_logs_in_a_folder_are_read_once_and_nothing_else() {
     let time = Timestamp::now().strftime("%d/%b/%Y:%T %z");
     fleet.write("base/log/nginx/stream.log", &format!("10.0.0.2 [{time}] TCP 200 5 5 0.001\n"));
     assert_eq!(summary(&fleet, &[]).1["sentence"], "15 requests, 0 failed");
+}
+
+#[track_caller]
+fn expect_start(summary: &Value, start: &str) {
+    assert!(summary["sentence"].as_str().unwrap().starts_with(start), "{summary:#}");
 }
