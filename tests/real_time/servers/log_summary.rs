@@ -180,7 +180,7 @@ fn the_tab_follows_the_stock_logs_and_counts_each_line_once() {
     let mut file = OpenOptions::new().append(true).open(fleet.path(log)).unwrap();
     file.write_all(requests(2, 0, "/b", 502).as_bytes()).unwrap();
     pty.expect("1,502 requests, 2 failed");
-    pty.expect("GET /b 502");
+    pty.expect("502  GET /b");
 }
 
 #[test]

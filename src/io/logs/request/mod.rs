@@ -151,7 +151,8 @@ fn read_mention(line: &str) -> Option<Request<'_>> {
     })
 }
 
-/// Shortens a web server's line, whose address and time alone would fill a narrow screen.
+/// Shortens a web server's line, whose address and time alone would fill a narrow screen. The fields
+/// with a fixed width come first, so that they form columns.
 pub(crate) fn abridge_request(line: &str) -> Option<String> {
     let request = match record::find(line) {
         Some(json) => record::read(json)?,
@@ -160,8 +161,8 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
     if !request.has_server_format || is_message_of_caddy(line) || request.has_error_message(line) {
         return None;
     }
-    let duration = request.duration_ms.map_or_default(|ms| format!(" {ms:.0} ms"));
-    Some(format!("{} {} {}{duration}", request.method?, request.target?, request.status?))
+    let duration = request.duration_ms.map_or_default(|ms| format!(" {ms:>5.0} ms"));
+    Some(format!("{:>3}{duration}  {} {}", request.status?, request.method?, request.target?))
 }
 
 fn is_message_of_caddy(json: &str) -> bool {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::io::logs::{LogLine, LogOrigin, ParsedLine, Severity};
+use crate::io::logs::{LogLine, LogOrigin, ParsedLine, Severity, abridge_request};
 use crate::model::cluster::DropletId;
 use crate::model::log_summary::{LineFacts, RowKey, is_in_row};
 use crate::util::text::contains_ignoring_case;
@@ -50,9 +50,21 @@ impl LineFilter {
         (is_error || !self.has_only_errors)
             && !facts.path.as_ref().is_some_and(is_of_other_row)
             && self.rows.iter().all(|row| row.matches(line.origin.id, facts))
-            && [&line.text, line.short_source(), &line.origin.name]
-                .iter()
-                .any(|text| contains_ignoring_case(text, &self.text))
+            && self.finds_text(line)
+    }
+
+    fn finds_text(&self, line: &LogLine) -> bool {
+        let texts = [&line.text, line.short_source(), &line.origin.name];
+        if texts.iter().any(|text| contains_ignoring_case(text, &self.text)) {
+            return true;
+        }
+
+        // The screen shows a request's fields in another order than its log, so `/cart 500` may name
+        // them in any order.
+        let has_words = |brief: String| {
+            self.text.split_whitespace().all(|word| contains_ignoring_case(&brief, word))
+        };
+        self.text.contains(' ') && abridge_request(&line.text).is_some_and(has_words)
     }
 }
 

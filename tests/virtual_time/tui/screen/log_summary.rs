@@ -85,14 +85,14 @@ fn what_the_logs_have_found_is_on_every_tab_until_the_droplet_is_out() {
     let mut screen = page();
     for tab in ["i", "e", "w"] {
         screen.keys(tab);
-        screen.expect("web002 fails 80% of its requests");
+        screen.expect("web002 fails 100% of its requests");
         screen.expect("✗ Requests fail");
     }
     screen.keys("i");
     screen.expect("web002    ! failing");
 
     screen.update_observation(|seen| seen.members[2].attached = false);
-    screen.expect_absent("fails 80%");
+    screen.expect_absent("fails 100%");
 }
 
 /// Lets a minute pass, in which this many of 1,000 requests fail.
@@ -137,18 +137,41 @@ fn another_selection_comes_before_the_suspect() {
 }
 
 #[test]
+fn requests_form_columns_and_are_found_by_their_fields_in_any_order() {
+    for wanted in ["/cart 500", "500  GET /cart"] {
+        let mut screen = page_with(|batch| {
+            let requests = batch.lines.iter_mut().filter(|line| line.source == "nginx");
+            for (line, seconds) in requests.zip(["0.085", "1.200", "0.004"].iter().cycle()) {
+                line.text = format!("{} {seconds}", line.text);
+            }
+        });
+        screen.keys(&format!("/{wanted}"));
+        screen.press(KeyCode::Enter);
+
+        let text = screen.text();
+        let found: Vec<&str> = text.lines().filter(|row| row.contains("nginx")).collect();
+        assert!(found.len() > 3, "{text}");
+        for row in &found {
+            assert!(row.contains("✗ 500 "), "{text}");
+            assert_eq!(row.find(" ms  GET /cart"), found[0].find(" ms  GET "), "{text}");
+        }
+        screen.expect("500    85 ms  GET /cart");
+    }
+}
+
+#[test]
 fn a_row_narrows_the_other_panels_and_the_lines() {
     let mut screen = page();
     screen.keys("mj");
     screen.press(KeyCode::Enter);
-    screen.expect("web002 fails 80%");
+    screen.expect("web002 fails 100%");
     screen.expect_absent("no connection");
     screen.expect_absent(" 500");
 
     screen.keys("l");
     screen.press(KeyCode::Enter);
     screen.expect("› GET /products/*");
-    screen.expect_absent("GET /cart 200");
+    screen.expect_absent("200  GET /cart");
 
     screen.expect("esc widen");
     screen.press(KeyCode::Esc);
@@ -225,7 +248,7 @@ fn a_frozen_page_keeps_its_summary_when_it_is_narrowed() {
     screen.update(|state| state.clock_offset = Some(SignedDuration::from_mins(6)));
     screen.keys("m");
     screen.press(KeyCode::Enter);
-    screen.expect("web002 fails 80%");
+    screen.expect("web002 fails 100%");
     screen.expect(" 240 ");
 
     screen.keys("m");
@@ -246,7 +269,7 @@ fn a_hang_has_its_column_and_its_lines_among_the_errors() {
     screen.resize(80, 24);
     screen.keys("E");
     screen.expect("5xx unanswered");
-    screen.expect("GET / 499");
+    screen.expect("499  GET /");
     screen.expect_absent(" 200");
 }
 
@@ -262,8 +285,8 @@ fn a_folded_row_has_the_lines_of_its_rare_paths_only() {
     screen.keys("ml");
     screen.press(KeyCode::Enter);
     screen.expect("› GET /*");
-    screen.expect("?18 200");
-    screen.expect_absent("GET /cart 200");
+    screen.expect("?18");
+    screen.expect_absent("200  GET /cart");
 }
 
 #[test]
