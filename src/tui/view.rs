@@ -12,7 +12,7 @@ use ratatui::text::Line;
 use tui_input::InputRequest;
 
 use super::command::CommandParser;
-use super::export::Records;
+use super::export::{Records, Report};
 use super::feeds::replay_feed::RecordedPast;
 use super::headline::LogFinding;
 use super::job::ShownJob;
@@ -144,7 +144,7 @@ pub trait View {
     }
 
     /// Returns the view's content as a Markdown report, if it offers one.
-    fn report(&self, _context: &Context) -> Option<String> {
+    fn report(&self, _context: &Context) -> Option<Report> {
         None
     }
 

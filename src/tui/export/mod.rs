@@ -15,6 +15,13 @@ use crate::util::text::clean;
 /// How many names are tried if files already exist.
 const MAX_NAMES: u32 = 100;
 
+/// A page as Markdown.
+pub struct Report {
+    pub text: String,
+    /// Whether the page is on an incident, for which people want the report rather than a table.
+    pub is_of_incident: bool,
+}
+
 /// Rows of values with the same names.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Records {

@@ -3,7 +3,7 @@
 use super::{List, ListEntry};
 use crate::config::column::Column;
 use crate::model::findings::Level;
-use crate::tui::export::Records;
+use crate::tui::export::{Records, Report};
 use crate::tui::view::{Context, Effect, Task};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
@@ -76,7 +76,7 @@ pub fn choose_export(
     context: &Context,
     name: &str,
     records: Records,
-    report: Option<String>,
+    report: Option<Report>,
 ) -> List {
     let stem = file_stem(name, context);
     let csv_records = records.clone();
@@ -84,8 +84,9 @@ pub fn choose_export(
         save_entry("CSV", format!("{stem}.csv"), move || csv_records.csv()),
         save_entry("JSON", format!("{stem}.json"), move || records.json()),
     ];
-    if let Some(report) = report {
-        entries.push(save_entry("Report", format!("{stem}.md"), move || report.clone()));
+    if let Some(Report { text, is_of_incident }) = report {
+        let place = if is_of_incident { 0 } else { entries.len() };
+        entries.insert(place, save_entry("Report", format!("{stem}.md"), move || text.clone()));
     }
     List::new(SAVE_TITLE, entries)
 }

@@ -27,8 +27,8 @@ use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{Advice, DropletId};
 use crate::model::findings::Level;
-use crate::tui::export::Records;
 use crate::tui::export::report::markdown;
+use crate::tui::export::{Records, Report};
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
@@ -531,9 +531,11 @@ impl View for EventsPage {
         self.cursor(context)
     }
 
-    fn report(&self, context: &Context) -> Option<String> {
+    fn report(&self, context: &Context) -> Option<Report> {
         let rows: Vec<Event> = all_rows(context).iter().map(|row| row.summary(context)).collect();
-        Some(markdown(context, self.timeline.period(context), self.incident(context), &rows))
+        let text = markdown(context, self.timeline.period(context), self.incident(context), &rows);
+        let is_of_incident = self.selected(context).is_some_and(|row| row.incident().is_some());
+        Some(Report { text, is_of_incident })
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {

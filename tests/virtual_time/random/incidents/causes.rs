@@ -122,8 +122,6 @@ fn causes(morning: &Morning) -> Vec<Option<&str>> {
 
 fn save_report(screen: &mut Screen) -> String {
     screen.keys("x");
-    screen.press(KeyCode::Down);
-    screen.press(KeyCode::Down);
     let [Task::Save { text, .. }] = &screen.press(KeyCode::Enter)[..] else {
         panic!("{}", screen.text())
     };

@@ -157,8 +157,6 @@ fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
 fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
     let mut screen = night(3, (120, 36));
     screen.keys("x");
-    screen.press(KeyCode::Down);
-    screen.press(KeyCode::Down);
     let [Task::Save { name, text }] = &screen.press(KeyCode::Enter)[..] else {
         panic!("{}", screen.text())
     };
@@ -171,6 +169,17 @@ fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
     ] {
         assert!(text.contains(part), "{part} in {text}");
     }
+}
+
+#[test]
+fn without_an_incident_the_table_is_offered_before_the_report() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("ex");
+    screen.expect("Report");
+    let [Task::Save { name, .. }] = &screen.press(KeyCode::Enter)[..] else {
+        panic!("{}", screen.text())
+    };
+    assert_eq!(name.rsplit('.').next(), Some("csv"));
 }
 
 #[test]
