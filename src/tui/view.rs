@@ -65,6 +65,11 @@ pub trait View {
         false
     }
 
+    /// Returns true for an overlay that is used while reading the page, which then is not dimmed.
+    fn is_part_of_page(&self) -> bool {
+        false
+    }
+
     /// Returns true once if the last key has changed something that the next key may confirm.
     fn take_frame_request(&mut self) -> bool {
         false

@@ -103,6 +103,12 @@ impl App {
             if !matches!(overlay.key_context(), KeyContext::Dialog | KeyContext::Number) {
                 context.target(area, Target::Press(KeyAction::Back));
             }
+            if !overlay.is_part_of_page() {
+                // The headline stays bright, because it can change the answer to a dialog.
+                let [_, below_headline] = headline::split(body);
+                let page = if view.shows_operation(&context) { body } else { below_headline };
+                frame::dim(frame.buffer_mut(), page, context.theme());
+            }
             overlay.draw(frame, body, &context);
             keys = overlay.key_context();
             hints = overlay.hints(&context);

@@ -9,6 +9,7 @@ use ratatui::layout::Rect;
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::Line;
 
+use super::Theme;
 use super::demo::Invitation;
 use super::status::Status;
 use super::view::{Context, Hint, Target};
@@ -185,6 +186,20 @@ pub fn style_text(buffer: &mut Buffer, style: Style) {
     }
     for cell in buffer.content.iter_mut().filter(|cell| cell.fg == Color::Reset) {
         cell.set_style(style);
+    }
+}
+
+/// Turns an area grey, so that an overlay stands out from it. A theme whose labels look like other
+/// text is meant for the highest contrast, and dims nothing.
+pub fn dim(buffer: &mut Buffer, area: Rect, theme: &Theme) {
+    if theme.label == theme.text {
+        return;
+    }
+    for position in area.intersection(buffer.area).positions() {
+        let cell = &mut buffer[position];
+        // Not every terminal can dim text, so the colour changes too.
+        let style = if Some(cell.fg) == theme.border.fg { theme.border } else { theme.label.dim() };
+        cell.set_style(Style::reset()).set_style(style);
     }
 }
 

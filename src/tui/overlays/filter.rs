@@ -34,6 +34,10 @@ impl View for Filter {
         KeyContext::Text
     }
 
+    fn is_part_of_page(&self) -> bool {
+        true
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         Vec::new()
     }

@@ -130,6 +130,32 @@ fn on_a_known_background_every_letter_has_a_contrast_of_four_and_a_half() {
 }
 
 #[test]
+fn a_dialog_dims_the_page_but_neither_the_headline_nor_itself() {
+    let is_dim = |screen: &Screen, text: &str| {
+        let all = screen.text();
+        let (y, row) = all.lines().enumerate().find(|(_, row)| row.contains(text)).unwrap();
+        let x = row[..row.find(text).unwrap()].chars().count();
+        screen.buffer().content[y * 120 + x].modifier.contains(Modifier::DIM)
+    };
+
+    let mut screen = Screen::new(Fixture::new(4));
+    let before = screen.buffer().clone();
+    screen.keys("u");
+    let dimmed = ["Healthy", "Requests", "Scale up web?", "cancel"].map(|it| is_dim(&screen, it));
+    assert_eq!(dimmed, [false, true, false, false]);
+    screen.press(KeyCode::Esc);
+    assert_eq!(screen.buffer().content[..120 * 30], before.content[..120 * 30]);
+
+    screen.keys("/web");
+    assert!(!is_dim(&screen, "Requests"), "the page is read while a filter is typed");
+
+    let options = Options { theme: Theme::named("high-contrast").unwrap(), ..fixtures::options() };
+    let mut screen = Screen::with(Fixture::new(4).build(), options, (120, 36));
+    screen.keys("u");
+    assert!(!is_dim(&screen, "Requests"));
+}
+
+#[test]
 fn xterm_and_putty_get_the_palette() {
     for term in ["xterm", "putty"] {
         assert_eq!(theme_in(&[("TERM", term)], ""), Theme::default(), "{term}");
