@@ -190,7 +190,7 @@ pub(crate) enum Topic {
     ReleaseStart,
     /// A step of a release has failed. This includes a step that has rejected the new version.
     ReleaseFailure,
-    /// An operation did not get the lock, and will be tried again.
+    /// Other work came first, so an operation has changed nothing. It is tried again if it is still needed.
     Postponement,
     /// All droplets are stalled, because they wait for something such as a database.
     Stall,
@@ -355,6 +355,9 @@ impl EventKind {
                 advise!("{} {verb}: {}", kind.words().name, reason)
             }
             Self::OperationEnded { kind, outcome, .. } => describe_outcome(*kind, outcome),
+            Self::OperationPostponed { kind, .. } if kind.is_recovery() => {
+                advise!("{} had nothing to do, because other work came first", kind.words().name)
+            }
             Self::OperationPostponed { kind, .. } => {
                 advise!("{} waits, because other work has started first", kind.words().name)
             }

@@ -520,6 +520,28 @@ async fn a_release_is_one_row_with_its_verdict() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_recovery_that_comes_too_late_has_no_row() {
+    let machines = Machines::start(cluster(2, "")).await;
+    let (report, started) = watch_for(Phase::Drain);
+    let reboot = Change::Reboot(machines.id("web001"), RebootMethod::Graceful);
+    machines.bench.controller().run(Operation::requested(reboot), report, started).await;
+    sleep(MINUTE).await;
+
+    // The first attempt loses a race, and the second one knows that nothing is left.
+    tokio::join!(machines.bench.run(Change::Recover), async {
+        sleep(SECOND).await;
+        machines.run(Change::Recover, MINUTE * 2).await;
+    });
+    machines.run(Change::Recover, MINUTE).await;
+
+    let screen = machines.screen(&machines.actor);
+    screen.expect("Put web001 back");
+    screen.expect_absent("Recovery");
+    let events = Arc::clone(&machines.actor.state.borrow().clusters[0].events);
+    assert!(events.iter().all(|it| !it.text().plain().contains("refused")), "{events:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_interruption_is_told_apart_from_a_success_and_a_failure() {
     let machines = Machines::start(cluster(2, "")).await;
     let id = machines.id("web001");

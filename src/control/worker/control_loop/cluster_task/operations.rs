@@ -307,6 +307,10 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
+        // Whoever wanted a recovery has what they wanted.
+        if refusal == Refusal::NothingToFinish {
+            return;
+        }
         let kind = operation.kind();
         let droplet = operation.change.droplet();
         self.log(EventKind::OperationRefused { kind, droplet, refusal });
@@ -400,6 +404,14 @@ impl ClusterTask<'_> {
     /// which count as one.
     pub(super) fn record_end(&mut self, operation: &OperationState, was_preempted: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
+        // A recovery only starts if the last refresh allows it, so something else was faster. An
+        // obstacle that lasts is reported after the next refresh.
+        if operation.kind.is_recovery() && operation.was_refused_at_start() {
+            let event = EventKind::OperationPostponed { kind: operation.kind, droplet: None };
+            self.log(event.of_operation(&operation.nonce));
+            return;
+        }
+
         let is_counted = match outcome {
             Outcome::Done(_) => operation.kind != Kind::RemoveIdle,
             Outcome::Refused(_) => false,
