@@ -42,7 +42,7 @@ fn the_screen_names_no_limit_that_a_reload_has_made_it_ignore() {
     let mut pty = open_interface(&site);
     // The overview keeps the earlier event, whereas this tab shows the present.
     pty.keys("w");
-    pty.expect("What asks for how many");
+    pty.expect("Droplets needed");
     pty.expect("seems full at 45");
     site.configure(IGNORING);
     pty.wait_for("the limit to disappear", |pty| !pty.text().contains("seems full"));

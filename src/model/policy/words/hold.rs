@@ -17,16 +17,18 @@ impl ToAdvice for HoldCause {
             Self::Refused(Refusal::Unfinished { .. }) => "an operation is unfinished",
             Self::Refused(other) => return other.to_advice(),
             Self::NewClones => "new clones stay",
-            Self::Changing => "not while droplets come or go",
-            Self::Growing => "the next mark follows once all droplets serve",
+            Self::Changing => "no removal while droplets are being added or removed",
+            Self::Growing => "the load for the next addition is only known once all droplets serve",
             Self::Visitors => "errors and response times decide for now",
-            Self::NotOfLoad => "not for the load alone",
-            Self::UnconfirmedLimit => "once visitors suffer, which would confirm the limit",
-            Self::ErroredBalancer => "not while the load balancer has an error",
-            Self::Command => "not while a command works on droplets",
-            Self::RecentTrouble => "not until visitors have stayed fine for a few samples",
-            Self::Trouble => "not while visitors suffer",
-            Self::Outage => "not during a possible outage",
+            Self::NotOfLoad => "the load alone would not cause this change",
+            Self::UnconfirmedLimit => {
+                "no addition until errors or slow responses confirm the learned limit"
+            }
+            Self::ErroredBalancer => "no removal while the load balancer has an error",
+            Self::Command => "no removal while a command works on droplets",
+            Self::RecentTrouble => "no removal until visitors have stayed fine for a few samples",
+            Self::Trouble => "no removal while visitors suffer",
+            Self::Outage => "no removal during a possible outage",
         };
         words.into()
     }
@@ -35,17 +37,17 @@ impl ToAdvice for HoldCause {
 impl Floor {
     /// Says why the droplets are needed. `None` if the evidence only limits or undoes an addition.
     pub fn describe(self) -> Option<&'static str> {
-        let Some(basis) = self.basis else { return Some("kept for a command") };
+        let Some(basis) = self.basis else { return Some("kept while a command runs") };
         Some(match basis {
             Basis::Harm => "kept during trouble",
-            Basis::Overload => "a load that was fine",
-            Basis::VisitorTrial => "tried for visitors",
+            Basis::Overload => "back to a load that worked",
+            Basis::VisitorTrial => "added to see if it helps",
             Basis::Limit => "the learned limit",
             Basis::SmallSteps => "one step at a time",
             Basis::ErroredBalancer => "load balancer error",
             Basis::Outage => "may be an outage",
-            Basis::Spread => "the busiest droplet",
-            Basis::Noise => "room for noise",
+            Basis::Spread => "relieves the busiest one",
+            Basis::Noise => "room for random peaks",
             Basis::OnlyDroplet | Basis::Trial(_) | Basis::HealthTrial | Basis::Bottleneck => {
                 return None;
             }

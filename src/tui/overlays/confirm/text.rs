@@ -98,7 +98,8 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let mut boxes = Vec::new();
     if plan.ends_protection {
         let checkbox = Checkbox::required(BoxKind::EndProtection, "its files and logs may be lost");
-        boxes.push(checkbox.with_consequence(format!("{name} was kept when it was taken out.")));
+        let why = format!("{name} has been protected from deletion since it was taken out.");
+        boxes.push(checkbox.with_consequence(why));
     }
     Dialog {
         title: format!("{} {name}?", capitalize(verb)),

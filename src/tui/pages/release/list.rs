@@ -26,6 +26,17 @@ fn has_image(releases: &[PastRelease], image: u64) -> bool {
     releases.iter().any(|past| past.record.version.image == image)
 }
 
+fn describe_without_verdict(past: &PastRelease) -> &'static str {
+    let has_finished = past.record.minutes.is_some();
+    match past.record.kind {
+        ReleaseKind::Release => past.outcome(),
+        ReleaseKind::Undo | ReleaseKind::Cancel if has_finished => "restored by a rollback",
+        ReleaseKind::Undo | ReleaseKind::Cancel => "the rollback to it did not finish",
+        ReleaseKind::Repair if has_finished => "outdated droplets were replaced",
+        ReleaseKind::Repair => "not all outdated droplets were replaced",
+    }
+}
+
 impl Comparison<'_> {
     /// Says what a snapshot is good for now.
     fn role(&self, image: u64) -> Option<String> {
@@ -88,10 +99,8 @@ impl Comparison<'_> {
                 works.reason_with(self.observation.caveats(record))
             }
             Some(Verdict::Works { .. }) => return role.unwrap_or_else(|| "worked".to_owned()),
-            None if record.kind != ReleaseKind::Release => {
-                format!("{} {}", record.kind.word(), past.outcome())
-            }
-            _ => past.outcome().to_owned(),
+            None => describe_without_verdict(past).to_owned(),
+            Some(_) => past.outcome().to_owned(),
         };
 
         match role {

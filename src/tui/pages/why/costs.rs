@@ -94,11 +94,11 @@ fn cost_lines(
     let peak_cost = (peak_count * monthly_price).round();
     let saved_percent = (1.0 - mean_count / peak_count) * 100.0;
 
-    let peak_label = format!("Always {peak_count:.0}");
+    let fixed = format!("{}/mo for {peak_count:.0} droplets", dollars(peak_cost));
     let saved = format!("{}/mo, or {saved_percent:.0}%", dollars(peak_cost - cost));
     [
         fact(theme, "Cost", format!("about {}/mo at this rate", dollars(cost))),
-        Span::styled(format!("{peak_label:<12}{}/mo", dollars(peak_cost)), theme.label).into(),
+        fact(theme, "Fixed size", Span::styled(fixed, theme.label)),
         fact(theme, "Saved", Span::styled(saved, theme.ok)),
     ]
 }
@@ -132,11 +132,13 @@ fn shortage(context: &Context, total: Duration) -> Option<Line<'static>> {
 
     let period =
         if covered == age(total) { String::new() } else { format!(" in the last {covered}") };
-    let text = match short {
-        Duration::ZERO => format!("never{period}").into(),
-        _ => Span::styled(format!("for {}{period}", age(short)), context.theme().warning),
+    let text = if short.is_zero() {
+        format!("none{period}").into()
+    } else {
+        let text = format!("too few droplets for {}{period}", age(short));
+        Span::styled(text, context.theme().warning)
     };
-    Some(fact(context.theme(), "Too few", text))
+    Some(fact(context.theme(), "Shortage", text))
 }
 
 /// Returns for how long fewer droplets were serving than were needed.

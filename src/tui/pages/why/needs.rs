@@ -54,7 +54,7 @@ fn demand<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Demand<
         return remark(rule.explain_unknown().unwrap_or(&missing), theme.warning);
     }
     if rule.vote == Vote::Ignored {
-        return remark("impossible on this size, ignored", theme.warning);
+        return remark("ignored: this size cannot reach it", theme.warning);
     }
 
     // Only a target leads to a number of droplets.
@@ -76,7 +76,7 @@ fn demand<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Demand<
     } else if need.recent >= decision.current {
         remark(&format!("keeps {}", need.recent), theme.text)
     } else {
-        remark("asks for no more", theme.label)
+        remark("needs no more droplets", theme.label)
     }
 }
 
@@ -246,7 +246,7 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let (title, note) = if context.cluster.policy.targets.is_empty() {
         ("Thresholds", "")
     } else {
-        ("What asks for how many", "the highest decides")
+        ("Droplets needed", "the highest number decides")
     };
     let note = describe_time(decision, context).unwrap_or_else(|| note.to_owned());
     Panel { note, ..Panel::new(title, lines) }

@@ -25,8 +25,8 @@ pub fn panel(context: &Context, width: u16) -> Panel {
     let questions = if width >= WIDE {
         [
             "One droplet fails".to_owned(),
-            format!("At the maximum, {max}"),
-            format!("Peak of last {period}, on {max}"),
+            format!("At the maximum of {max}"),
+            format!("{period} peak, {max} droplets"),
         ]
     } else {
         ["One fails".to_owned(), format!("At max {max}"), format!("{period} peak")]

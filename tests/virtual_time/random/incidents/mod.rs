@@ -312,7 +312,7 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     }
     screen.expect("Autoscaling removes no droplet until that is over");
     screen.expect("kept during trouble");
-    screen.expect("not while visitors suffer, until");
+    screen.expect("no removal while visitors suffer, until");
 }
 
 /// Returns the state of the service's cluster, and the overview that shows it.

@@ -307,7 +307,7 @@ fn slowness_without_a_target_shows_but_is_no_problem() {
 
     let why = end.screen("w");
     why.expect("! Slow, ");
-    why.expect("▼ not while visitors suffer, until ");
+    why.expect("▼ no removal while visitors suffer, until ");
     why.expect_absent("of about");
     assert_eq!(contradiction(&end), None);
 
@@ -410,10 +410,12 @@ fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     let day = Day::new(6, 72.0, 2);
     let end = end_without_scaling(&day);
     end.screen("w").expect("the forecast needs 6 droplets");
-    end.screen("w").expect("Too few     never");
+    end.screen("w").expect("Shortage    none");
     end.screen("d").expect("this load needs 6 droplets");
 
-    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("w").expect("Too few     for");
+    end_without_scaling(&day.by(Rule::Cpu, Driver::Service))
+        .screen("w")
+        .expect("Shortage    too few");
 }
 
 mod nightly {

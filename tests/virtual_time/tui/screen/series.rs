@@ -122,5 +122,5 @@ fn why_says_that_a_series_keeps_the_droplets() {
     screen.keys("w");
     screen.expect("Keeping 3");
     screen.expect("Nothing scales down while a command works");
-    screen.expect("not while a command works on droplets");
+    screen.expect("no removal while a command works on droplets");
 }

@@ -117,7 +117,7 @@ fn a_forecast_and_a_week_of_records_are_shown_if_they_are_known() {
         "usually +22% by 12:05",
         "Last 6d",
         "3 to 8, 4.7 on average",
-        "Always 8    $48/mo",
+        "Fixed size  $48/mo for 8 droplets",
         "$20/mo, or 42%",
     ] {
         screen.expect(text);
@@ -167,9 +167,9 @@ fn what_does_not_fit_is_scrolled_to() {
     screen.resize(80, 24);
     screen.keys("w");
     screen.expect("╭ Problems");
-    screen.expect_absent("Always");
+    screen.expect_absent("Fixed size");
     screen.press(KeyCode::End);
-    screen.expect("Always");
+    screen.expect("Fixed size");
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn a_note_never_covers_the_title_of_its_panel() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
     for width in 60..130 {
         screen.resize(width, 60);
-        screen.expect("╭ What asks for how many ");
+        screen.expect("╭ Droplets needed ");
     }
 }
 
