@@ -45,6 +45,7 @@ const IDLE_SHARE: f64 = 0.02;
 const RUSH_PERCENT: f64 = 70.0;
 const RUSH_TIME: Duration = Duration::from_mins(30);
 
+const TIME_TO_SEE_ERRORS: Duration = Duration::from_mins(5);
 const LONGEST_TASK: Duration = Duration::from_hours(6);
 const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
@@ -362,7 +363,7 @@ impl Stage {
             | Task::CostlyRelease => self.release(task).await,
             Task::ReleaseOfBase => self.release_base(false).await,
             Task::Rollback => self.roll_back().await,
-            Task::LateRollback(breakdown) => self.roll_back_late(breakdown).await,
+            Task::LateRollback(breakdown) => self.roll_back_late(breakdown, shift.max).await,
             Task::RebootAll => self.reboot_all().await,
             Task::RollingPatch => self.roll_patch().await,
             Task::Update => self.update().await,
@@ -437,9 +438,30 @@ impl Stage {
         }
     }
 
-    async fn roll_back_late(&self, breakdown: Breakdown) -> Result<(), ReleaseError> {
+    /// Adds the clones that the service would try over many hours.
+    async fn fill(&self, max: usize) {
+        let ClusterSetup { spec, policy, .. } = self.setup.clone();
+        let scaler = Scaler::new(self.cloud.clone(), spec.clone(), policy, self.nonces.clone());
+        loop {
+            // The service removes no clone once it has seen the errors.
+            sleep(TIME_TO_SEE_ERRORS).await;
+            let count = self.world.with(|world| truth(world, self.second())).counted();
+            if count >= max {
+                return;
+            }
+            let observer =
+                driving::observer(self.cloud.clone(), spec.clone(), MetricSelection::default());
+            let addition = Operation::requested(Change::Up(max - count));
+            scaler.operate(observer, addition, Arc::new(|_| {})).await;
+        }
+    }
+
+    async fn roll_back_late(&self, breakdown: Breakdown, max: usize) -> Result<(), ReleaseError> {
         let trouble = format!("snapshot = '{BREAKING}'\n{}", breakdown.trouble);
         self.world.with(|world| world.add_trouble(toml::from_str(&trouble).unwrap()));
+        if breakdown.fills_maximum {
+            Box::pin(self.fill(max)).await;
+        }
         sleep(Duration::from_secs(breakdown.service_s)).await;
 
         let service = self.service.lock().unwrap().take().unwrap();

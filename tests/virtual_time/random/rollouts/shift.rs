@@ -68,7 +68,9 @@ pub struct LateFlaw {
 pub struct Breakdown {
     /// The fields of a trouble.
     pub trouble: &'static str,
-    /// How long the service goes on after the version has broken.
+    /// Whether clones of the broken version first fill `max`, as the service's trials can.
+    pub fills_maximum: bool,
+    /// How long the service goes on after that, or after the version has broken.
     pub service_s: u64,
     /// Whether the service gets no time to release its lock.
     pub is_killed: bool,

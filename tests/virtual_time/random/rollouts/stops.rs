@@ -1,6 +1,7 @@
 //! A version breaks after its release, and the service tries to make up for that. At a random moment,
 //! the service is stopped or killed, and a person rolls back. Whatever the service has left behind, that
-//! rollback succeeds, and requests soon stop failing.
+//! rollback succeeds, and requests soon stop failing. In every third seed, clones of the broken version
+//! fill a `max` of up to 12 by then.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,8 +12,8 @@ use super::run::{Outcome, Tick, run};
 use super::shift::{Breakdown, HANGING, Shift, Task};
 use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
 
-const TROUBLES: [&str; 4] =
-    ["kind = 'crash'", "kind = 'crash'", HANGING, "kind = 'database'\nfailing = 1.0\nwork = 0.3"];
+const FAILING: &str = "kind = 'database'\nfailing = 1.0\nwork = 0.3";
+const TROUBLES: [&str; 4] = ["kind = 'crash'", "kind = 'crash'", HANGING, FAILING];
 
 /// How long requests may go on failing after the start of the rollback.
 const LONGEST_FAILURES: Duration = Duration::from_mins(30);
@@ -30,12 +31,20 @@ fn draw(seed: u64) -> Shift {
     if seed % 4 == 3 {
         shift.lag = Duration::from_secs(rng.choice([1, 5, 20]).unwrap());
     }
-    shift.tasks.push(Task::LateRollback(Breakdown {
+    let mut breakdown = Breakdown {
         trouble: rng.choice(TROUBLES).unwrap(),
+        fills_maximum: seed % 3 == 2,
         service_s: rng.u64(0..2700),
         is_killed: rng.bool(),
         has_extra: rng.bool(),
-    }));
+    };
+    // These are drawn last, so that they leave the other seeds as they are.
+    if breakdown.fills_maximum {
+        shift.max = rng.usize(6..=12);
+        breakdown.trouble = rng.choice([HANGING, FAILING]).unwrap();
+        breakdown.service_s = rng.u64(0..600);
+    }
+    shift.tasks.push(Task::LateRollback(breakdown));
     shift
 }
 
@@ -88,8 +97,13 @@ mod measurements {
     fn rollbacks_after_a_stop() {
         let runs = Mutex::new(Vec::new());
         on_all_cores(chosen_seeds(), |seed| {
-            let outcome = run(&draw(seed));
-            runs.lock().unwrap().push((failing_time(&outcome), seed, outcome.to_string()));
+            let shift = draw(seed);
+            let outcome = run(&shift);
+            let start = outcome.rollback_second.unwrap();
+            let count = outcome.between(start, start)[0].counted();
+            let time = failing_time(&outcome);
+            println!("seed {seed}: {time:?} with {count} of at most {} droplets", shift.max);
+            runs.lock().unwrap().push((time, seed, outcome.to_string()));
         });
 
         let mut runs = runs.into_inner().unwrap();
