@@ -41,18 +41,25 @@ pub enum RecordedEntry {
     FinalLogs(FinalLogs),
 }
 
-/// What does not change about a droplet. Each file repeats it.
+/// What rarely changes about a droplet. Each file repeats it, and the last entry counts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RecordedDroplet {
     pub id: u64,
     pub name: String,
     pub created_at: i64,
-    /// The name of the snapshot that the droplet was created from.
+    /// The name of the snapshot whose version the droplet runs.
     pub version: Option<String>,
     pub is_base: bool,
 }
 
 impl RecordedDroplet {
+    /// Describes a droplet of this cluster. The base droplet is updated in place, so the image that
+    /// it was created from is not its version.
+    pub(super) fn in_cluster(member: &Member, observation: &Observation) -> Self {
+        let version = observation.image_of(member).map(|image| observation.image_name(image));
+        Self { version, ..Self::of(member) }
+    }
+
     pub(super) fn of(Member { droplet, role, .. }: &Member) -> Self {
         Self {
             id: droplet.id.0,

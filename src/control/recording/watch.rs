@@ -49,8 +49,8 @@ pub struct StateRecorder {
     traffic: BTreeMap<Metric, i64>,
     release: Option<RecordedRelease>,
     causes: CauseRecorder,
-    /// The pairs of hour and droplet ID for which the hour's file already describes the droplet.
-    described: BTreeSet<(i64, u64)>,
+    /// The image with which an hour's file describes a droplet, by the hour and the droplet's ID.
+    described: BTreeMap<(i64, u64), Option<u64>>,
     /// The droplets that have passed a health check, so that their boot explains no failure.
     once_healthy: BTreeSet<DropletId>,
     next_event: u64,
@@ -75,7 +75,7 @@ impl StateRecorder {
 
         let now = observation.at.as_second();
         let previous_hour = now.div_euclid(HOUR_S) - 1;
-        self.described.retain(|(hour, _)| *hour >= previous_hour);
+        self.described.retain(|(hour, _), _| *hour >= previous_hour);
 
         let key = recorder.key(&cluster.spec.name, observation.account_id.as_deref());
         recorder.append(key, now, entries);
@@ -104,9 +104,11 @@ impl StateRecorder {
         observation: &Observation,
         entries: &mut Entries,
     ) {
-        let is_first_in_hour = self.described.insert((at.div_euclid(HOUR_S), id.0));
-        if is_first_in_hour && let Some(member) = observation.member(id) {
-            entries.push((at, RecordedEntry::Droplet(RecordedDroplet::of(member))));
+        let Some(member) = observation.member(id) else { return };
+        let image = observation.image_of(member);
+        if self.described.insert((at.div_euclid(HOUR_S), id.0), image) != Some(image) {
+            let droplet = RecordedDroplet::in_cluster(member, observation);
+            entries.push((at, RecordedEntry::Droplet(droplet)));
         }
     }
 

@@ -3,8 +3,9 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use dropscale::cluster::{Health, Metric, Sample, Series};
+use dropscale::cluster::{Health, Image, Metric, Release, ReleaseState, Sample, Series, Version};
 use dropscale::control::recording::{
     LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits, read_live,
 };
@@ -330,4 +331,26 @@ fn two_removals_of_clones_with_the_same_name_are_two_events() {
 
     let recording = read(folder.path());
     assert_eq!(["a", "b", "c"].map(|run| recording.events_without(run).len()), [1, 1, 2]);
+}
+
+#[test]
+fn the_base_droplet_has_the_version_that_was_last_released_from_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = RecordedCluster::new(2, START, folder.path(), "a", RETENTION);
+    cluster.pass(60);
+
+    let seen = Arc::make_mut(&mut cluster.state.evaluation.as_mut().unwrap().observation);
+    let old = seen.snapshot.clone().unwrap();
+    let (name, created_at) = ("web-next".to_owned(), Some(time(START + 60)));
+    let new = Image { id: 7, name, created_at, droplet: seen.base, ..old.clone() };
+    let size = &cluster.members[0].droplet.size.slug;
+    let [in_use, other] = [&new, &old].map(|it| Version { image: it.id, size: size.clone() });
+    let state = ReleaseState::Accepted;
+    seen.release = Some(Release { number: 2, state, in_use, other, has_extra: false });
+    seen.snapshots = [old, new].into();
+    cluster.pass(300);
+
+    let replay = replay(folder.path());
+    let base = replay.lane(cluster.members[0].droplet.id).unwrap();
+    assert_eq!(base.droplet.version.as_deref(), Some("web-next"));
 }

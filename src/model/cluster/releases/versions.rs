@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord,
-    ReleaseState, Role, Tag, TagValue, Version,
+    ReleaseState, Role, Tag, TagValue, Version, parse_replaces,
 };
 
 impl Observation {
@@ -23,6 +23,11 @@ impl Observation {
     pub(crate) fn is_moved_by_release(&self, member: &Member) -> bool {
         let Some(release) = &self.release else { return false };
         if member.replaces.is_some() {
+            return true;
+        }
+        // In a full cluster, a successor only starts when its predecessor is gone.
+        let is_successor = member.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
+        if is_successor && member.is_being_added() && self.releasing.is_some() {
             return true;
         }
 

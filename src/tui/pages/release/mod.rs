@@ -20,8 +20,8 @@ use crate::control::recording::Lane;
 use crate::control::scaling::{Deployment, Kind, Outcome};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
-    DropletId, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord, ReleaseState,
-    Role, Trial, Verdict, Version,
+    DropletId, Member, Metric, Observation, Release, ReleaseFailure, ReleaseKind, ReleaseRecord,
+    ReleaseState, Role, Trial, Verdict, Version,
 };
 use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
@@ -133,7 +133,11 @@ impl<'a> Comparison<'a> {
         let end = length
             .and_then(|length| self.record.at.checked_add(length).ok())
             .unwrap_or(self.observation.at);
-        Charts::new(&self.context).marking(Some([self.record.at, end]), "release")
+        let name = match self.record.kind {
+            ReleaseKind::Undo | ReleaseKind::Cancel => "rollback",
+            ReleaseKind::Release | ReleaseKind::Repair => "release",
+        };
+        Charts::new(&self.context).marking(Some([self.record.at, end]), name)
     }
 
     /// Draws what the verdict judges: the responses, or without them the CPU of both versions.
