@@ -4,6 +4,7 @@ mod base;
 mod built_elsewhere;
 pub mod driver;
 pub mod faults;
+mod full_rollback;
 mod hotfix;
 pub mod large;
 mod late_advice;

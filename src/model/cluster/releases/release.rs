@@ -204,6 +204,8 @@ pub struct Trial {
     /// While a version is rolled back, the CPU usage of the droplets that do not run it, in
     /// percent.
     pub(crate) good_cpu: Option<f64>,
+    /// While a version is rolled back, the share of the requests that fail in the newest sample.
+    pub(crate) failing_share: Option<f64>,
 }
 
 #[cfg(test)]
