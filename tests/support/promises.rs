@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use dropscale::cluster::{PROTECT_TAG, RETIRED_TAG, parse_replaces};
+use dropscale::cluster::{PROTECT_TAG, RETIRED_TAG, ReleaseKind, ReleaseRecord, parse_replaces};
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Breach {
@@ -79,8 +79,8 @@ pub fn check_minimum(count: usize, min: usize) -> Result<(), Breach> {
     Ok(())
 }
 
-/// Takes the monthly price and the tags of each droplet. In a rollback with `--extra`, one successor may
-/// exceed the limit.
+/// Takes the monthly price and the tags of each droplet. In a rollback that a person has asked for, or
+/// that has `--extra`, one successor may exceed the limit.
 pub fn check_spending<'a>(
     droplets: impl Iterator<Item = (f64, &'a BTreeSet<String>)>,
     limit: Option<u32>,
@@ -89,7 +89,11 @@ pub fn check_spending<'a>(
     let mut cost = 0.0;
     let mut dearest_successor = 0.0_f64;
     let mut is_rollback_with_extra = false;
+    let mut records = Vec::new();
     for (price, tags) in droplets {
+        records.extend(
+            tags.iter().filter_map(|tag| ReleaseRecord::parse(tag.split(':').nth(1)?, tag)),
+        );
         cost += price;
         if tags.iter().any(|tag| parse_replaces(tag).is_some()) {
             dearest_successor = dearest_successor.max(price);
@@ -98,7 +102,10 @@ pub fn check_spending<'a>(
             tags.iter().any(|tag| is_extra_tag(tag) && tag.contains(":rejected:"));
     }
 
-    let excess = if is_rollback_with_extra { dearest_successor } else { 0.0 };
+    let newest = records.iter().max_by_key(|record| record.id);
+    let is_requested =
+        newest.is_some_and(|it| matches!(it.kind, ReleaseKind::Undo | ReleaseKind::Cancel));
+    let excess = if is_requested || is_rollback_with_extra { dearest_successor } else { 0.0 };
     if cost > f64::from(limit) + excess {
         return Err(Breach::AboveSpendingLimit { cost, limit });
     }

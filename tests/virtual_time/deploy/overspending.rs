@@ -1,13 +1,15 @@
-//! The one droplet by which a rollback with `--extra` may exceed the spending limit. Each droplet
-//! costs $6 a month.
+//! The one droplet by which a person's rollback may exceed the spending limit. Each droplet costs $6
+//! a month.
 
 use std::sync::atomic::Ordering;
 
+use dropscale::cluster::{Release, ReleaseState};
 use dropscale::scaling::Change;
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::{kill_at, watch};
+use super::verdict::answer;
 use crate::scaling::bench::Bench;
 use crate::support::sample::small_or_full;
 
@@ -26,15 +28,14 @@ async fn cluster_at_limit(clones: u32) -> Bench {
 #[ignore = "slow: .ci/run runs it"]
 async fn a_rollback_that_has_no_other_way_exceeds_the_limit_by_one_droplet() {
     let bench = cluster_at_limit(2).await;
-    bench.refuses("--undo", "run the command with --extra").await;
-    let warnings = bench.warnings_of("--undo --extra").await;
+    let warnings = bench.warnings_of("--undo").await;
     assert!(
         warnings.contains("costs $24.00/mo, more than the spending limit of $18"),
         "{warnings}"
     );
 
     let extremes = watch(&bench);
-    bench.deploy("--undo --extra").await.succeeds();
+    bench.deploy("--undo").await.succeeds();
     assert_eq!(bench.versions(), [OLD; 2]);
     assert_eq!((extremes.0.load(Ordering::Relaxed), extremes.1.load(Ordering::Relaxed)), (2, 4));
 }
@@ -63,16 +64,35 @@ async fn only_a_rollback_within_the_limit_has_the_exception() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
-async fn a_rollback_that_the_limit_blocks_later_goes_on_with_extra() {
-    let mut bench = cluster_at_limit(1).await;
-    let limit = bench.configure().max_monthly_cost.take();
-    bench.start("--undo").await;
-    bench.configure().max_monthly_cost = limit;
-    bench.reports(&format!("`{} --extra`", bench.rollback_command("built"))).await;
-
-    assert!(bench.warnings_of("--undo --extra").await.contains("spending limit of $12"));
+async fn only_extra_allows_a_droplet_beyond_the_maximum() {
+    let mut bench = cluster_at_limit(2).await;
+    bench.configure().max = 2;
+    bench.refuses("--undo", "run the command with --extra").await;
     bench.deploy("--undo --extra").await.succeeds();
-    assert_eq!(bench.versions(), [OLD]);
+    assert_eq!(bench.versions(), [OLD; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn an_automatic_rollback_keeps_the_limit_until_a_person_asks_for_it() {
+    let mut bench = cluster(2, "");
+    answer(&bench, 40.0, |image, world| {
+        let new_clones = world.droplets().filter(|it| world.droplet_image(it).name == "built");
+        f64::from(image == "built" && new_clones.count() > 1)
+    });
+    sleep(MINUTE * 5).await;
+    bench.start("built").await;
+    let is_rejected = |release: &Release| release.state == ReleaseState::Rejected;
+    bench.serve_until(|seen| seen.release.as_ref().is_some_and(is_rejected)).await;
+
+    (bench.configure().min, bench.configure().max_monthly_cost) = (3, Some(18));
+    bench.serve_for(MINUTE * 10).await;
+    assert_eq!(bench.versions(), [OLD, "built"]);
+    bench.reports("spending limit of $18").await;
+
+    assert!(bench.warnings_of("--undo").await.contains("spending limit of $18"));
+    bench.deploy("--undo").await.succeeds();
+    assert_eq!(bench.versions(), [OLD; 2]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -80,7 +100,7 @@ async fn a_rollback_that_the_limit_blocks_later_goes_on_with_extra() {
 async fn after_a_kill_the_limit_is_exceeded_by_one_droplet_and_only_until_the_end() {
     for number in (1..).step_by(small_or_full(5, 2)) {
         let bench = cluster_at_limit(2).await;
-        bench.start("--undo --extra").await;
+        bench.start("--undo").await;
         let extremes = watch(&bench);
         let work = async { drop(bench.serve().await) };
         let is_killed = kill_at(&bench, number, number % 4 == 1, work).await;

@@ -1,11 +1,11 @@
 //! A rollback at the spending limit normally removes a bad clone before it starts the successor. If
-//! `min` needs that clone, `--extra` lets the successor exceed the limit, because requests would
-//! otherwise go on failing.
+//! `min` needs that clone, the successor may exceed the limit, because requests would otherwise go
+//! on failing. Only a person can allow that: by asking for the rollback, or with `--extra`.
 //!
 //! A cluster that is above its limit gets no further droplet. So the limit is exceeded by at most one,
 //! whichever machine makes the next step.
 
-use crate::model::cluster::{DropletId, Release};
+use crate::model::cluster::{DropletId, Release, ReleaseKind};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Rollout;
 
@@ -16,7 +16,8 @@ impl Rollout<'_> {
     /// Returns the spending limit if it leaves this rollback no room, and may be exceeded as a last
     /// resort.
     pub(crate) fn exceedable_limit(&self) -> Option<u32> {
-        if !self.is_rolling_back() || !self.release.has_extra {
+        let is_requested = matches!(self.record.kind, ReleaseKind::Undo | ReleaseKind::Cancel);
+        if !self.is_rolling_back() || !(is_requested || self.release.has_extra) {
             return None;
         }
         let Err(Refusal::SpendingLimit { limit, is_price_known: true }) =
@@ -42,9 +43,9 @@ impl Rollout<'_> {
     }
 
     /// Returns true if only `--extra` keeps the spending limit from blocking this rollback.
-    pub(super) fn needs_extra_to_overspend(&self) -> bool {
+    pub(crate) fn needs_extra_to_overspend(&self) -> bool {
         let release = Release { has_extra: true, ..self.release.clone() };
         let with_extra = Rollout { release: &release, record: self.record.clone(), ..*self };
-        !self.release.has_extra && with_extra.clone_to_overspend_for().is_some()
+        self.clone_to_overspend_for().is_none() && with_extra.clone_to_overspend_for().is_some()
     }
 }
