@@ -196,3 +196,15 @@ fn a_new_snapshot_of_the_retired_base_droplet_needs_a_person() {
     }
     assert_eq!(changes(site.api.requests()), before);
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_new_snapshot_of_an_older_base_droplet_that_still_serves_needs_a_person() {
+    let site = Site::with_built_image(1, "");
+    site.run("deploy built --retire-base=false --yes", 0);
+    assert!(site.is_base_serving());
+
+    let before = changes(site.api.requests());
+    site.run("deploy --yes", 3).says("this replaces built");
+    assert_eq!(changes(site.api.requests()), before);
+}

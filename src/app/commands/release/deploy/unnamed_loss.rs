@@ -10,7 +10,7 @@ use crate::util::advice::dropscale;
 pub fn refuse(deployment: &Deployment, observation: &Observation) -> Result<(), Failure> {
     let reason = explain_second_step_back(deployment, observation)
         .or_else(|| explain_resize_to_other_version(deployment, observation))
-        .or_else(|| explain_return_to_retired_base(deployment, observation));
+        .or_else(|| explain_return_to_base_version(deployment, observation));
     match reason {
         Some(text) => Err(Failure::new(Exit::Refused, text)),
         None => Ok(()),
@@ -58,12 +58,13 @@ fn explain_resize_to_other_version(
     ))
 }
 
-/// Nobody updates a retired base droplet while versions are built elsewhere, unless they mean to.
-fn explain_return_to_retired_base(
+/// The base droplet keeps an older version while versions are built elsewhere. That of queue workers
+/// cannot be retired and goes on taking jobs, so people update it with each release.
+fn explain_return_to_base_version(
     deployment: &Deployment,
     observation: &Observation,
 ) -> Option<Advice> {
-    observation.retired_base()?;
+    observation.load_balancer.as_ref()?;
     let warning = deployment.warn_of_replaced_build(observation)?;
     Some(advise!(
         "{}. Nothing was changed, because --yes does not confirm that. Confirm it in a terminal, \
