@@ -75,6 +75,13 @@ impl Question {
             Self::Quit => return explain_quit(context, ticks),
         };
 
+        // Their keys and `y` spell "ty" and "by", which people type into the wrong pane.
+        if let Self::Operate(change) = self
+            && (change.is_rollback() || matches!(change, Change::Reboot(..)))
+        {
+            dialog.needs_reading = true;
+        }
+
         // A dialog without a button does nothing that could be refused.
         let refusal = if dialog.button.is_some() { context.state.refusal() } else { None };
         if let Some(refusal) = &refusal {

@@ -48,6 +48,9 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
         let mut screen = typed(Fixture::new(4), line);
         assert_eq!(screen.press(KeyCode::Enter), [], "{line}");
         screen.expect("[ Cancel ]");
+        if line.starts_with("reboot") {
+            screen.read();
+        }
         assert_eq!(screen.keys("y"), [task], "{line}");
     }
 }

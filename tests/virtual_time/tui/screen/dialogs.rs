@@ -106,6 +106,7 @@ fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
         });
         screen.keys(keys);
         screen.expect(text);
+        screen.read();
         assert_eq!(screen.keys("y"), [run(change)]);
     }
 }

@@ -109,6 +109,7 @@ fn the_release_page_compares_both_versions() {
     screen.keys("t");
     screen.expect("Roll back to web-2025-11?");
     let undo = Deployment::undo(screen.state.clusters[0].observation().unwrap()).unwrap();
+    screen.read();
     assert_eq!(screen.keys("y"), [run(Change::Deploy(undo))]);
 }
 

@@ -126,7 +126,7 @@ fn only_an_addition_is_confirmed_in_the_read_that_opens_its_dialog() {
 
 #[test]
 fn quick_keys_work() {
-    for (keys, pause_ms) in [("uuy", 5), ("jjdy", 5), ("ay", 5), ("jby", 5)] {
+    for (keys, pause_ms) in [("uuy", 5), ("jjdy", 5), ("ay", 5)] {
         let changes = Session::new(cluster(false), "").type_keys(keys, pause_ms).changes();
         assert_eq!(changes.len(), 1, "{keys}: {changes:?}");
     }

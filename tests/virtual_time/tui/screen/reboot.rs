@@ -28,7 +28,9 @@ fn b_asks_before_it_reboots_the_selected_droplet() {
     screen.expect("Reboot web002");
     assert_eq!(screen.press(KeyCode::Enter), []);
     screen.expect("Cancelled");
-    assert_eq!(screen.keys("by"), reboot(Graceful));
+    assert_eq!(screen.keys("by"), []);
+    screen.read();
+    assert_eq!(screen.keys("y"), reboot(Graceful));
 }
 
 #[test]
@@ -37,6 +39,7 @@ fn only_the_palette_cuts_the_power() {
     screen.keys(":power_cycle");
     screen.press(KeyCode::Enter);
     screen.expect("Cutting the power loses data");
+    screen.read();
     assert_eq!(screen.keys("y"), reboot(PowerCycle));
 }
 

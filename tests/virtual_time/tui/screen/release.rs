@@ -177,8 +177,9 @@ fn a_rejected_snapshot_is_called_so_and_not_preselected() {
     screen.expect_absent("Release web-next?");
 }
 
-/// Presses `y`, and returns the release that this starts.
+/// Reads the dialog, presses `y`, and returns the release that this starts.
 fn confirm(screen: &mut Screen) -> Deployment {
+    screen.read();
     match &screen.keys("y")[..] {
         [Task::Send(Command::Run { operation, .. })]
             if let Change::Deploy(deployment) = &operation.change =>
@@ -190,7 +191,7 @@ fn confirm(screen: &mut Screen) -> Deployment {
 }
 
 #[test]
-fn t_and_y_roll_back_at_once_and_retire_a_base_droplet_with_the_bad_version() {
+fn t_and_y_roll_back_and_retire_a_base_droplet_with_the_bad_version() {
     let mut screen = after_release(ReleaseState::Accepted, "few");
     screen.keys("Rt");
     screen.expect("[x] Let a clone take the place of web-base");
@@ -202,7 +203,6 @@ fn t_and_y_roll_back_at_once_and_retire_a_base_droplet_with_the_bad_version() {
     assert_eq!(screen.keys("t y"), []);
     screen.expect("It runs the bad version, and goes on serving it.");
     screen.expect_absent("Do not delete it");
-    screen.read();
     assert_eq!(confirm(&mut screen).retires_base, Some(false));
 }
 
@@ -229,7 +229,6 @@ fn going_back_offers_one_more_droplet_if_that_saves_a_round() {
         if is_offered {
             screen.keys("tj ");
             screen.expect("with up to 2 extra droplets");
-            screen.read();
             let rollback = confirm(&mut screen);
             assert!(rollback.prefers_retirement && !rollback.release.has_extra);
         }

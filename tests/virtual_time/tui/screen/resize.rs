@@ -371,12 +371,15 @@ fn enter_cancels_while_that_button_is_selected() {
 
 #[test]
 fn the_message_of_a_dialog_ends_with_the_next_one() {
-    for (cancelled, confirmed) in [("u", "uy"), ("jb", "uy"), ("u", "jby")] {
+    for (cancelled, confirmed) in [("u", "u"), ("jb", "u"), ("u", "jb")] {
         let mut screen = Screen::new(cluster(4));
         screen.keys(cancelled);
         screen.press(KeyCode::Esc);
         screen.expect("Nothing was changed");
-        assert_eq!(screen.keys(confirmed).len(), 1);
+        screen.keys(confirmed);
+        screen.expect_absent("Nothing was changed");
+        screen.read();
+        assert_eq!(screen.keys("y").len(), 1);
         screen.expect_absent("Nothing was changed");
     }
 

@@ -71,6 +71,7 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
         let mut screen = screen(Fixture::new(3), percent);
         screen.keys(key);
         screen.expect(warning);
+        screen.read();
         assert_eq!(screen.keys("y").len(), 1, "{key} {percent}");
     }
 
@@ -81,6 +82,7 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
     overloaded.keys("n:reboot web002");
     overloaded.press(KeyCode::Enter);
     overloaded.expect("Requests may fail");
+    overloaded.read();
     assert_eq!(overloaded.keys("y").len(), 1);
 
     for key in ["b", "d"] {

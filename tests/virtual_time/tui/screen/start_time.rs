@@ -47,6 +47,10 @@ impl Terminal {
 
     /// Presses keys, and lets the control loop answer what the last one sends.
     async fn keys(&mut self, keys: &str) {
+        // This dialog ignores `y` in its first second.
+        if self.screen.text().contains("Reboot (y)") {
+            sleep(SECOND).await;
+        }
         let tasks = self.screen.keys(keys);
         for task in self.screen.lock_reads.drain(..).chain(tasks) {
             if let Task::Send(command) = task {
@@ -546,6 +550,7 @@ async fn a_detach_passes_a_change_that_waits_for_its_recovery_and_leaves_it_wait
     let mut terminal = Terminal::open(&bench).await;
     terminal.ask_for("reboot web002");
     terminal.keys("y").await;
+    terminal.screen.expect_absent("Not confirmed");
     sleep(SECOND * 30).await;
     terminal.draw();
 

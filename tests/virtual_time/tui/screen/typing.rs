@@ -341,7 +341,7 @@ fn y_with_enter_leaves_a_dialog_with_an_empty_box_open() {
 
 #[test]
 fn a_y_that_does_not_count_says_so() {
-    for keys in ["dy", "ay", "by"] {
+    for keys in ["dy", "ay"] {
         let mut session = open("j", false);
         assert_eq!(session.send(keys, 0).changes(), []);
         session.screen.expect("Not confirmed: the question was not on the screen yet");
@@ -354,6 +354,22 @@ fn a_y_that_does_not_count_says_so() {
     let mut session = open("u", false);
     session.screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
     session.send("y", 0).screen.expect("Not confirmed: the plan has just changed");
+}
+
+#[test]
+fn a_rollback_and_a_reboot_ignore_y_in_their_first_second() {
+    let reboot: BoxDialog = (|screen| drop(screen.keys("j")), "b");
+    for (prepare, key) in [BOX_DIALOGS[0], reboot] {
+        for (rest, pause_ms) in pairs(["y", "y\r", "y ", "ype"], [5, 150, 700]) {
+            let changes =
+                with_boxes(prepare).send(key, pause_ms).type_keys(rest, pause_ms).changes();
+            assert_eq!(changes, [], "{key}{rest:?} at {pause_ms}");
+        }
+
+        let mut session = with_boxes(prepare);
+        session.send(key, 900).send("y", 0).screen.expect("the question has only just opened");
+        assert_eq!(session.send("", 1000).send("y", 0).changes().len(), 1, "{key}");
+    }
 }
 
 #[test]

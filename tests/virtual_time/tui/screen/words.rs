@@ -126,8 +126,7 @@ fn no_word_or_shell_command_changes_anything() {
 #[test]
 fn of_all_three_letters_only_repeated_keys_and_two_commands_change_anything() {
     const LETTERS: [char; 9] = ['a', 'b', 'd', 'e', 'p', 't', 'u', 'w', 'y'];
-    const COMMANDS: [&str; 11] =
-        ["ddy", "uuy", "ayy", "byy", "dyy", "tyy", "uyy", "dyd", "dyu", "uyd", "uyu"];
+    const COMMANDS: [&str; 9] = ["ddy", "uuy", "ayy", "dyy", "uyy", "dyd", "dyu", "uyd", "uyu"];
 
     let words = pairs(pairs(LETTERS, LETTERS), LETTERS)
         .map(|((first, second), third)| String::from_iter([first, second, third]))
@@ -140,7 +139,11 @@ fn of_all_three_letters_only_repeated_keys_and_two_commands_change_anything() {
 #[test]
 fn the_same_keys_work_as_a_word_of_their_own() {
     for (state, pause_ms) in sample(3, pairs(STATES, [5, 100, 550, 900])) {
-        let changes = state.open().send("r", 600).type_keys(state.command(), pause_ms).changes();
+        // These dialogs ignore `y` in their first second.
+        let keys = state.command();
+        let pause_ms = if matches!(keys, "by" | "ty") { 1000 + pause_ms } else { pause_ms };
+        let mut session = state.open().with_passing_time();
+        let changes = session.send("r", 600).type_keys(keys, pause_ms).changes();
         assert_eq!(changes.len(), 1, "{state:?} at {pause_ms}");
     }
 }
