@@ -1,12 +1,13 @@
 //! Requests may be failing during a rollback, and near `max` it has to replace its clones in several
-//! rounds. One droplet more can save a round, but only a person may allow that.
+//! rounds. One droplet more can save a round, but only a person may allow that. It also lets a
+//! release go on after autoscaling has taken its last free place.
 
 use std::time::Duration;
 
 use super::Deployment;
-use crate::model::cluster::{ClusterSpec, Observation, format_duration};
-use crate::model::policy::Policy;
-use crate::model::release::{Effort, Rollout};
+use crate::model::cluster::{ClusterSpec, Observation, Release, format_duration};
+use crate::model::policy::{Policy, Refusal};
+use crate::model::release::{Effort, NextStep, Rollout};
 
 /// A rollback with `--extra` that is faster than without.
 pub(crate) struct FasterRollback {
@@ -53,6 +54,25 @@ impl Deployment {
             None => None,
         };
         Some(FasterRollback { deployment, time_saved })
+    }
+
+    /// Returns true if this request would only join a running release that `max` blocks, and that
+    /// `--extra` would let go on.
+    pub(crate) fn needs_extra_to_continue(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> bool {
+        let Some(running) = Rollout::running(observation, spec, policy) else { return false };
+        let NextStep::Blocked(blockage) = running.step() else { return false };
+        let is_at_maximum = matches!(blockage.refusal, Refusal::AtMaximum { .. });
+        if !is_at_maximum || self.release.has_extra || running.target() != self.version() {
+            return false;
+        }
+
+        let release = Release { has_extra: true, ..running.release.clone() };
+        !matches!(Rollout { release: &release, ..running }.step(), NextStep::Blocked(_))
     }
 
     fn effort(

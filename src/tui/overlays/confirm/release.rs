@@ -16,6 +16,12 @@ struct Variant {
     can_retire_bad_base: bool,
 }
 
+impl Variant {
+    fn is_possible(&self, Situation { observation, spec, policy }: Situation<'_>) -> bool {
+        self.deployment.check(observation, spec, policy).is_ok()
+    }
+}
+
 pub(super) fn explain_release(context: &Context, requested: &Deployment, ticks: &Ticks) -> Dialog {
     let (deployment, boxes) = match context.cluster.at_start_of(&Change::Deploy(requested.clone()))
     {
@@ -51,7 +57,9 @@ fn choose_options(
 
     let extra_box = offer_extra(&usual, &extended, situation, ticks);
     let has_extra = extra_box.as_ref().is_some_and(|it| it.is_required || it.is_ticked);
-    let chosen = if has_extra { extended } else { usual };
+    // If the release is refused either way, the refusal without `--extra` would only advise that flag.
+    let is_refused = !usual.is_possible(situation) && !extended.is_possible(situation);
+    let chosen = if has_extra || is_refused { extended } else { usual };
 
     let mut boxes = Vec::from_iter(chosen.base_box);
     boxes.extend(extra_box);
@@ -82,14 +90,16 @@ fn choose_base(deployment: Deployment, situation: Situation<'_>, ticks: &Ticks) 
 fn offer_extra(
     usual: &Variant,
     extended: &Variant,
-    Situation { observation, spec, policy }: Situation<'_>,
+    situation: Situation<'_>,
     ticks: &Ticks,
 ) -> Option<Checkbox> {
-    let is_possible = |it: &Variant| it.deployment.check(observation, spec, policy).is_ok();
-    if !is_possible(extended) {
+    let Situation { observation, spec, policy } = situation;
+    if !extended.is_possible(situation) {
         return None;
     }
-    if !is_possible(usual) {
+    if !usual.is_possible(situation)
+        || usual.deployment.needs_extra_to_continue(observation, spec, policy)
+    {
         let label = "allow one droplet beyond the limits meanwhile";
         let checkbox = Checkbox::required(BoxKind::ExtraDroplet, label);
         return Some(checkbox.with_consequence("The limits leave no room for a new droplet."));

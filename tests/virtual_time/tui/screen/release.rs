@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{
-    Image, Lock, Membership, Nonce, OperationTag, Release, ReleaseRecord, ReleaseState, Version,
+    Image, Lock, Membership, Nonce, OperationTag, Release, ReleaseKind, ReleaseRecord,
+    ReleaseState, Version,
 };
 use dropscale::model::findings::{Finding, FindingKind};
 use dropscale::scaling::{Change, Deployment, Operation};
@@ -251,9 +252,46 @@ fn a_release_at_the_maximum_requires_its_extra_droplet_and_still_asks_about_the_
     assert_eq!(screen.keys("y"), []);
 
     screen.keys(" ");
-    screen.read();
     let release = confirm(&mut screen);
     assert!(release.release.has_extra && release.prefers_retirement);
+}
+
+#[test]
+fn a_running_release_that_the_maximum_blocks_gets_the_box_for_one_more_droplet() {
+    let mut screen = after_release(ReleaseState::Trial, "");
+    screen.update_observation(|seen| {
+        seen.releasing = Some(1);
+        seen.trial.get_or_insert_default();
+    });
+    set_maximum(&mut screen, 3);
+    screen.keys("N");
+    screen.press(KeyCode::Enter);
+    screen.expect("[ ] Required: allow one droplet beyond the limits");
+    screen.keys(" ");
+    assert!(confirm(&mut screen).release.has_extra);
+}
+
+#[test]
+fn a_release_that_one_more_droplet_would_not_help_names_its_other_obstacle() {
+    let mut screen = with_new_snapshot();
+    set_maximum(&mut screen, 3);
+    screen.update_observation(|seen| seen.droplet_limit = Some(3));
+    screen.keys("N");
+    screen.press(KeyCode::Enter);
+    screen.expect("limit of 3 droplets");
+    screen.expect_absent("--extra");
+}
+
+#[test]
+fn the_charts_mark_a_rollback_as_one() {
+    for (kind, mark) in [(ReleaseKind::Release, " release "), (ReleaseKind::Undo, " rollback ")] {
+        let mut screen = after_release(ReleaseState::Rejected, "");
+        screen.update_observation(|seen| seen.release_records[0].kind = kind);
+        screen.keys("R");
+        let text = screen.text();
+        let row = text.lines().find(|row| row.contains('├')).unwrap_or_else(|| panic!("{text}"));
+        assert!(row.contains(mark), "{text}");
+    }
 }
 
 #[test]
