@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use dropscale::cloud::RebootMethod;
+use dropscale::cluster::DropletId;
 use dropscale::scaling::{Change, RollingTask};
-use dropscale::simulator::World;
+use dropscale::simulator::{ApiError, ApiFault, Call, World};
 use futures::FutureExt;
 
 use super::driver::{MINUTE, cluster};
 use super::faults::kill_at;
 use crate::scaling::bench::Bench;
+use crate::support::driving::Drive;
 use crate::support::sample::{pairs, sample};
 
 /// A task for the last two droplets, which checks that they get no requests.
@@ -78,5 +81,37 @@ async fn a_late_health_check_is_waited_for_and_a_missing_one_fails() {
         bench.world.with(|world| world.set_metrics_lag(lag));
         let outcome = bench.run(task(&bench, |_, _| true).await).await.outcome.unwrap();
         assert_eq!(outcome.is_done(), is_done, "{outcome:?}");
+    }
+}
+
+/// Returns a cluster whose rollback cannot create droplets, and has failed this often.
+async fn with_failing_rollback(failures: u32) -> Bench {
+    let bench = cluster(2, "");
+    bench.deploy("a").await.succeeds();
+    let refuse_creation = |call: &Call| match (call.method, call.path.as_str()) {
+        ("POST", "/v2/droplets") => ApiFault::Error(ApiError::new(422, "no such size")),
+        _ => ApiFault::None,
+    };
+    bench.world.with(|world| world.inject(refuse_creation));
+    bench.start("--undo").await;
+    bench.serve_until(|seen| seen.release_backoffs.iter().any(|it| it.failures >= failures)).await;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_only_gives_way_to_a_rollback_until_that_has_failed_three_times() {
+    for (failures, may_run) in [(1, false), (3, true)] {
+        let bench = with_failing_rollback(failures).await;
+        let ids: Vec<_> = bench.look().await.serving().map(|it| it.droplet.id).collect();
+        let task = |id: &DropletId| RollingTask {
+            droplets: vec![*id],
+            run: Arc::new(|_| std::future::ready(true).boxed()),
+        };
+        let batches: Vec<RollingTask> = ids.iter().map(task).collect();
+
+        let end = Box::pin(bench.controller().roll_series(&batches, Arc::new(|_| {}))).await;
+        assert_eq!(end.is_ok(), may_run, "{failures}: {end:?}");
+        let reboot = bench.run(Change::Reboot(ids[0], RebootMethod::Graceful)).await;
+        assert_eq!(reboot.outcome.as_ref().unwrap().is_done(), may_run, "{failures}: {reboot:?}");
     }
 }

@@ -234,10 +234,11 @@ impl Driver<'_> {
     }
 }
 
-/// Returns true during a rollback. A series must not continue then, because each of its steps would
-/// delay the rollback.
+/// Returns true during a rollback that makes progress. A series must not continue then, because each
+/// of its steps would delay the rollback.
 fn is_rolling_back(observation: &Observation) -> bool {
     observation.releasing.is_some()
+        && !observation.is_release_stuck()
         && !observation.is_trying_version()
         && observation.release_record().is_some_and(|record| record.kind != ReleaseKind::Repair)
 }

@@ -85,6 +85,9 @@ pub struct Backoff {
 }
 
 impl Backoff {
+    /// After this many failures in a row, a fault is not expected to end by itself.
+    pub(crate) const LASTING_FAILURES: u32 = 3;
+
     /// The backoff after this many failures in a row, the last of them now. It doubles with each
     /// failure.
     pub(crate) fn after(
