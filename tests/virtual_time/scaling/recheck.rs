@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use super::bench::Bench;
 use super::reboot::{assert_failed, text};
 use super::responses::site;
+use crate::deploy::driver::cluster;
 use crate::support::actors::queue_workers::local;
 use crate::support::driving::Drive;
 use crate::support::sample::sample;
@@ -118,4 +119,20 @@ async fn attach_only_fails_for_a_hook_that_another_droplet_passes() {
         }
         assert!(bench.is_attached("web001"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_that_keeps_a_droplet_outside_reports_no_failed_removal() {
+    let mut bench = cluster(2, "");
+    bench.check_with(|world, droplet| world.balancers()[0].members.contains_key(&droplet.id.0));
+    bench.by_hand("web001", |world, id| {
+        world.create_tag("dropscale-rolling").unwrap();
+        world.tag_droplet("dropscale-rolling", id).unwrap();
+        world.detach_by_hand(id);
+    });
+
+    assert_failed(&bench.run(Change::Recover).await, "web001 stays outside");
+    let findings = bench.findings().await;
+    assert!(!findings.contains("cannot shrink"), "{findings}");
+    assert_eq!(bench.failure_tags(), [""; 0]);
 }

@@ -8,7 +8,7 @@ use tags::BaseTags;
 
 use super::droplet::leave::FINISHING;
 use super::result::{Done, DropletResult, OperationError, how_to_finish};
-use super::run::{BackoffScope, FailedWork, Run, StepResult};
+use super::run::{BackoffScope, FailedTask, FailedWork, Run, StepResult};
 use super::{Change, Phase};
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, Work};
 use crate::model::policy::Refusal;
@@ -57,10 +57,10 @@ fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
         return failures;
     }
 
-    let is_addition = matches!(run.operation.change, Change::Up(_));
+    let task = FailedTask::of(&run.operation.change);
     let errors = results.iter().filter_map(|result| result.as_ref().err());
     let attempts = errors.filter_map(|error| error.attempt(FailedStep::Start, None));
-    attempts.map(|attempt| FailedWork { index: 0, attempt, is_addition }).collect()
+    attempts.map(|attempt| FailedWork { index: 0, attempt, task }).collect()
 }
 
 /// Returns the failed attempt, with the droplets that it has left unfinished. Later recoveries of
@@ -89,7 +89,7 @@ async fn find_stuck(
     for id in still_unfinished(run, worked_on).await {
         let own_failure = failures.iter().rfind(|it| it.attempt.droplets.contains(&id));
         match (own_failure, &ignored_error) {
-            (Some(failure), _) if failure.is_addition && !is_recovery => {}
+            (Some(failure), _) if failure.task == FailedTask::Addition && !is_recovery => {}
             (Some(failure), _) => stuck.push(failure.attempt.clone()),
             (None, Some(error)) => stuck.extend(error.attempt(FailedStep::Tag, Some(id))),
             // This droplet was never tried, because it was queued behind one that failed.
@@ -168,9 +168,10 @@ impl Ending {
         }
 
         let is_recovery = run.operation.kind().is_recovery();
+        let of_task = |task: FailedTask| failures.iter().filter(move |it| it.task == task);
         let failed_addition =
-            failures.iter().find(|it| it.is_addition && !(is_recovery && is_set_aside(it)));
-        let failed_removal = failures.iter().find(|it| !it.is_addition && !is_set_aside(it));
+            of_task(FailedTask::Addition).find(|it| !(is_recovery && is_set_aside(it)));
+        let failed_removal = of_task(FailedTask::Removal).find(|it| !is_set_aside(it));
 
         let has_succeeded = results.iter().any(|it| it.as_ref().is_ok_and(Done::is_complete));
         let has_removed = has_succeeded && matches!(run.operation.change, Change::Down(_));

@@ -6,6 +6,7 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use super::locked;
+use crate::control::scaling::Change;
 use crate::control::scaling::result::OperationError;
 use crate::model::cluster::{FailedAttempt, FailureClass, Timing};
 
@@ -25,9 +26,24 @@ pub struct FailedWork {
     /// The position of the droplet in the operation.
     pub index: usize,
     pub attempt: FailedAttempt,
-    /// True if an addition has failed. False for any other work, including the undoing of an
-    /// addition.
-    pub is_addition: bool,
+    pub task: FailedTask,
+}
+
+/// What was to be done with a droplet, which decides the backoff that its failure starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailedTask {
+    Addition,
+    /// That includes the undoing of an addition.
+    Removal,
+    /// A recovery was to put the droplet back after a reboot or a command.
+    Return,
+}
+
+impl FailedTask {
+    /// Returns the task that is assumed for a failure of this change, unless its work names another.
+    pub fn of(change: &Change) -> Self {
+        if matches!(change, Change::Up(_)) { Self::Addition } else { Self::Removal }
+    }
 }
 
 pub struct FailureLog {
