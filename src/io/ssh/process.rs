@@ -80,11 +80,49 @@ pub struct RemoteResult {
     pub exit: Result<i32, SshError>,
     pub stdout: Captured,
     pub stderr: Captured,
+    /// False only if the command certainly has not started, so that it is safe to run it again.
+    pub may_have_started: bool,
 }
 
 impl From<SshError> for RemoteResult {
     fn from(error: SshError) -> Self {
-        Self { exit: Err(error), stdout: Captured::default(), stderr: Captured::default() }
+        let is_before_ssh = matches!(
+            error,
+            SshError::Off | SshError::New | SshError::NoAddress | SshError::Start(_)
+        );
+        Self {
+            exit: Err(error),
+            stdout: Captured::default(),
+            stderr: Captured::default(),
+            may_have_started: !is_before_ssh,
+        }
+    }
+}
+
+/// A request that has not reported its start.
+struct FailedStart {
+    error: StartError,
+    /// Whether `ssh` has said that it never logged in. Otherwise, only the report may have been lost.
+    is_before_login: bool,
+}
+
+impl From<SshError> for FailedStart {
+    fn from(error: SshError) -> Self {
+        Self { error: error.into(), is_before_login: false }
+    }
+}
+
+impl From<FailedStart> for RemoteResult {
+    fn from(start: FailedStart) -> Self {
+        let mut result = Self::from(match start.error {
+            // An outdated dispatcher refuses every command, and its own message does not say so.
+            StartError::NotAllowed(_) => SshError::Connection(HookError::NotAllowed.to_string()),
+            error => error.into(),
+        });
+        if start.is_before_login {
+            result.may_have_started = false;
+        }
+        result
     }
 }
 
@@ -93,7 +131,7 @@ impl RemoteResult {
     pub fn ended(exit_code: i32, output: &str) -> Self {
         let mut stdout = Captured::default();
         stdout.push(output.as_bytes());
-        Self { exit: Ok(exit_code), stdout, stderr: Captured::default() }
+        Self { exit: Ok(exit_code), stdout, stderr: Captured::default(), may_have_started: true }
     }
 }
 
@@ -104,6 +142,14 @@ impl Ssh {
         droplet: &Droplet,
         request: String,
     ) -> Result<RemoteProcess, StartError> {
+        self.start_request(droplet, request).await.map_err(|start| start.error)
+    }
+
+    async fn start_request(
+        &self,
+        droplet: &Droplet,
+        request: String,
+    ) -> Result<RemoteProcess, FailedStart> {
         let _permit = STARTING.acquire().await;
         let ssh = self.clone();
         let droplet = droplet.clone();
@@ -140,16 +186,12 @@ impl Ssh {
         let started = tokio::select! {
             biased;
             () = &mut stop => return SshError::Interrupted.into(),
-            started = self.log_in(droplet, request) => started,
+            started = self.start_request(droplet, request) => started,
         };
 
         match started {
             Ok(process) => process.complete(Arc::clone(&command.input), command.limit, stop).await,
-            // An outdated dispatcher refuses every command, and its own message does not say so.
-            Err(StartError::NotAllowed(_)) => {
-                SshError::Connection(HookError::NotAllowed.to_string()).into()
-            }
-            Err(error) => SshError::from(error).into(),
+            Err(start) => start.into(),
         }
     }
 }
@@ -169,7 +211,7 @@ impl RemoteProcess {
         Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
     }
 
-    async fn wait_for_login(mut self) -> Result<Self, StartError> {
+    async fn wait_for_login(mut self) -> Result<Self, FailedStart> {
         // Some images answer every command with "Please login as the user …".
         let mut greeting = Captured::default();
         while let Some(line) = self.output.next().await {
@@ -179,13 +221,16 @@ impl RemoteProcess {
             greeting.push(format!("{line}\n").as_bytes());
         }
 
+        let has_output = !greeting.lines().is_empty();
         self.errors.capture(&mut greeting).await;
         let mut lines = greeting.lines();
+        let is_before_login = !has_output && proves_no_login(&lines);
         lines.retain(|line| line != READY && !line.starts_with(proof::EXIT));
-        match lines.iter().find(|line| line.starts_with(NOT_ALLOWED)) {
-            Some(message) => Err(StartError::NotAllowed(message.clone())),
-            None => Err(explain_failed_login(&lines).into()),
-        }
+        let error = match lines.iter().find(|line| line.starts_with(NOT_ALLOWED)) {
+            Some(message) => StartError::NotAllowed(message.clone()),
+            None => explain_failed_login(&lines).into(),
+        };
+        Err(FailedStart { error, is_before_login })
     }
 
     /// Writes to the command's input. Errors are ignored, because the output then ends too.
@@ -213,7 +258,7 @@ impl RemoteProcess {
 
     /// Turns the result of `ssh` into that of the command: its own output and its proven exit code.
     fn apply_proof(of_ssh: RemoteResult) -> RemoteResult {
-        let RemoteResult { exit: ssh_exit, mut stdout, mut stderr } = of_ssh;
+        let RemoteResult { exit: ssh_exit, mut stdout, mut stderr, .. } = of_ssh;
 
         stderr.remove_through(&format!("{READY}\n"));
         if matches!(ssh_exit, Err(SshError::Connection(_))) {
@@ -227,7 +272,7 @@ impl RemoteProcess {
             (Ok(_), _) => Err(SshError::Refused(NO_PROOF.to_owned())),
             (Err(error), _) => Err(error),
         };
-        RemoteResult { exit, stdout, stderr }
+        RemoteResult { exit, stdout, stderr, may_have_started: true }
     }
 
     /// Reads the rest of the output, and waits for the end.
@@ -258,7 +303,7 @@ impl RemoteProcess {
                 Err(_) => Err(SshError::Unfinished(limit)),
             },
         };
-        RemoteResult { exit, stdout, stderr }
+        RemoteResult { exit, stdout, stderr, may_have_started: true }
     }
 }
 
@@ -273,6 +318,23 @@ fn remote_exit_code(ssh_status: Option<ExitStatus>) -> Result<i32, SshError> {
 /// Returns the script that reports the login, and then runs a command.
 pub(super) fn after_ready(command: &str) -> String {
     format!("echo {READY}\n{command}")
+}
+
+/// Returns true if the messages of `ssh` show that it has failed before it could send its request.
+fn proves_no_login(messages: &[String]) -> bool {
+    const BEFORE_LOGIN: [&str; 7] = [
+        "ssh: connect to host ",
+        "ssh: Could not resolve hostname ",
+        "kex_exchange_identification: ",
+        "during banner exchange",
+        "Host key verification failed",
+        "Too many authentication failures",
+        ": Permission denied (publickey",
+    ];
+    // If a shared connection breaks, `ssh` tries a new one, although the first may have had the request.
+    let may_have_sent = |line: &String| line.contains(READY) || line.contains("mux_client");
+    let is_before_login = |line: &String| BEFORE_LOGIN.iter().any(|text| line.contains(text));
+    messages.iter().any(is_before_login) && !messages.iter().any(may_have_sent)
 }
 
 /// Classifies a failed login by the message of `ssh`, which has one exit code for all failures.
@@ -297,4 +359,43 @@ fn explain_failed_login(lines: &[String]) -> SshError {
         return SshError::Connection(last_line.unwrap_or("connection closed").to_owned());
     };
     SshError::Refused(refusal.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the result of a stand-in for `ssh` that prints this, and fails.
+    async fn result_after(stdout: &str, stderr: &str) -> RemoteResult {
+        let mut command = Command::new("sh");
+        let script = r#"printf %s "$1"; echo "$2" >&2; exit 255"#;
+        command.args(["-c", script, "sh", stdout, stderr]);
+        match RemoteProcess::spawn(command).unwrap().wait_for_login().await {
+            Ok(_) => panic!("the login has worked"),
+            Err(start) => start.into(),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_login_that_certainly_failed_rules_out_the_start_of_a_command() {
+        let unreachable = "ssh: connect to host web001 port 22: Network is unreachable";
+        let after_shared =
+            format!("mux_client_request_session: read from master failed\n{unreachable}");
+        for (stdout, stderr, may_have_started) in [
+            ("", unreachable, false),
+            ("", "root@web001: Permission denied (publickey).", false),
+            ("", "kex_exchange_identification: read: Connection reset by peer", false),
+            ("", "", true),
+            ("", "client_loop: send disconnect: Broken pipe", true),
+            ("", "Connection to web001 closed by remote host.", true),
+            ("", "bash: /root/.bashrc: Permission denied", true),
+            ("", &after_shared, true),
+            ("", &format!("{READY}\n{unreachable}"), true),
+            ("Welcome\n", unreachable, true),
+        ] {
+            let result = result_after(stdout, stderr).await;
+            assert_eq!(result.may_have_started, may_have_started, "{stdout:?} {stderr:?}");
+        }
+        assert!(RemoteResult::from(SshError::NoResponse(LOGIN_TIMEOUT)).may_have_started);
+    }
 }

@@ -5,7 +5,6 @@
 
 use super::{Damage, RollingSeries, SeriesDroplet};
 use crate::control::scaling::{OperationState, Outcome};
-use crate::io::ssh::SshError;
 use crate::model::cluster::{DropletId, Message};
 
 /// Why a droplet does not count as done, although the command was started on it.
@@ -29,11 +28,9 @@ impl RollingSeries {
     /// If `step` is `None`, none of them is known to work, so all are doubtful.
     pub(crate) fn sort_out_started(&mut self, step: Option<&OperationState>) {
         for droplet in std::mem::take(&mut self.waiting) {
-            let doubt = match self.results.get(droplet.id).map(|result| result.exit) {
-                None
-                | Some(Err(
-                    SshError::Off | SshError::New | SshError::NoAddress | SshError::Start(_),
-                )) => {
+            let started = self.results.get(droplet.id).filter(|result| result.may_have_started);
+            let doubt = match started.map(|result| result.exit) {
+                None => {
                     self.waiting.push_back(droplet);
                     continue;
                 }

@@ -84,6 +84,10 @@ impl Day {
         let failure = match rng.u32(..8) {
             0 => Some(RemoteResult::ended(1, "disk full")),
             1 => Some(SshError::Connection("the connection was lost".to_owned()).into()),
+            2 => {
+                let error = SshError::Connection("the network is unreachable".to_owned());
+                Some(RemoteResult { may_have_started: false, ..error.into() })
+            }
             _ => None,
         };
 

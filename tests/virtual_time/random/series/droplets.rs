@@ -1,7 +1,7 @@
 //! What has really happened on the simulated droplets, and the laws for that.
 
 use std::collections::BTreeSet;
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ struct CommandRun {
 #[derive(Default)]
 pub struct Truth {
     runs: Vec<CommandRun>,
+    /// How often a command was tried, including the times when its login failed.
+    attempts: usize,
     /// The processes that have exited or were killed, by their callers.
     pub dead: BTreeSet<u32>,
     pub outage_until: Option<Instant>,
@@ -137,9 +139,13 @@ impl RemoteShell for Shell {
         }
 
         let result = match &self.day.failure {
-            Some((number, failure)) if *number == truth.runs.len() => failure.clone(),
+            Some((number, failure)) if *number == truth.attempts => failure.clone(),
             _ => success,
         };
+        truth.attempts += 1;
+        if !result.may_have_started {
+            return ready(result).boxed();
+        }
         let time = self.day.command_time;
         truth.runs.push(CommandRun { droplet: droplet.id.0, ends_at: Instant::now() + time });
         sleep(time).map(|()| result).boxed()
