@@ -412,7 +412,11 @@ impl Console {
     }
 
     pub fn document(self, document: &Value) -> Result<(), Failure> {
-        self.print(&self.encode(if self.is_yaml { to_yaml(document)? } else { pretty(document) }))
+        self.print(&self.render(document)?)
+    }
+
+    fn render(self, document: &Value) -> Result<String, Failure> {
+        Ok(self.encode(if self.is_yaml { to_yaml(document)? } else { pretty(document) }))
     }
 
     /// Prints one of several documents: JSON on one line, YAML after a line that separates them.
@@ -439,6 +443,25 @@ impl Console {
             OutputFormat::Json => self.document(&document()),
             OutputFormat::Text => self.print(&text()),
         }
+    }
+
+    /// Like [`Self::show`], for a result with lines that a person must not miss. If the output is
+    /// closed, these go to standard error, because Ctrl-C also ends a reader such as `tee`.
+    pub(crate) fn show_with_essentials(
+        self,
+        document: impl FnOnce() -> Value,
+        text: impl FnOnce() -> String,
+        essentials: &[String],
+    ) -> Result<(), Failure> {
+        let result = match self.format {
+            OutputFormat::Json => self.render(&document())?,
+            OutputFormat::Text => text(),
+        };
+        let Err(error) = self.output(Stream::Out, &result) else { return Ok(()) };
+        for line in essentials {
+            self.error(line);
+        }
+        if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error.into()) }
     }
 
     /// Replaces the contents of the terminal. Without a terminal, prints the text below the last

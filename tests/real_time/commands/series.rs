@@ -218,3 +218,17 @@ fn the_maximum_names_the_droplet_that_was_taken_out() {
     site.run("detach web001 --yes", 0);
     site.run("up --yes", 3).says("web001 takes up room although it was taken out");
 }
+
+#[test]
+fn the_line_that_goes_on_reaches_standard_error_only_if_the_output_is_closed() {
+    for is_closed in [true, false] {
+        let site = Site::new(2, "");
+        let mut running = super::temporary_clone::start_rolling(&site, "-- false");
+        if is_closed {
+            running.close_output();
+        }
+        let ended = running.end();
+        let lines = ended.text.matches("To go on, run `dropscale run --rolling").count();
+        assert_eq!((ended.code, lines), (Some(1), 1), "{}", ended.text);
+    }
+}

@@ -89,7 +89,7 @@ fn nothing_is_added_for_a_base_droplet_that_is_only_out() {
 }
 
 /// Starts `run --rolling` with a stand-in for `ssh`, which runs the command on this machine.
-fn start_rolling(site: &Site, arguments: &str) -> Running {
+pub(super) fn start_rolling(site: &Site, arguments: &str) -> Running {
     let ssh = site.home.path().join("ssh");
     let script = "#!/bin/sh\n[ \"$2\" = -G ] && exit\nfor line; do :; done\nexec sh -c \"$line\"\n";
     fs::write(&ssh, script).unwrap();

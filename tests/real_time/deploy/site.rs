@@ -143,6 +143,11 @@ impl Running {
         }
     }
 
+    /// Closes the standard output, as the end of `tee` does.
+    pub fn close_output(&mut self) {
+        self.child.stdout = None;
+    }
+
     /// Stops the command as Ctrl-C does.
     pub fn interrupt(self) -> Ended {
         kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
@@ -151,7 +156,9 @@ impl Running {
 
     pub fn end(mut self) -> Ended {
         let mut output = String::new();
-        self.child.stdout.take().unwrap().read_to_string(&mut output).unwrap();
+        if let Some(mut stdout) = self.child.stdout.take() {
+            stdout.read_to_string(&mut output).unwrap();
+        }
         self.messages.read_to_string(&mut self.read).unwrap();
         let document = serde_json::from_str(&output).unwrap_or_default();
         Ended {

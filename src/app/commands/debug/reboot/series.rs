@@ -199,7 +199,8 @@ fn report(
         }
         document
     };
-    console
-        .show(document, || lines.iter().map(|line| safe(line, console.style) + "\n").collect())?;
+    let shown: Vec<String> = lines.iter().map(|line| safe(line, console.style)).collect();
+    let essentials = if exit == Exit::Done { &[] } else { &shown[..] };
+    console.show_with_essentials(document, || shown.join("\n") + "\n", essentials)?;
     Ok(exit)
 }

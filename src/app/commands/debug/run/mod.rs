@@ -235,13 +235,15 @@ fn report(
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
+    let mut series_lines = Vec::new();
     if let Some((command, session)) = series.zip(session) {
-        for line in describe_series(command, failure, session, &mut document) {
-            let _ = writeln!(text, "{line}");
-        }
+        series_lines = describe_series(command, failure, session, &mut document);
+    }
+    for line in &series_lines {
+        let _ = writeln!(text, "{line}");
     }
 
-    console.show(|| document, || text)?;
+    console.show_with_essentials(|| document, || text, &series_lines)?;
     Ok(exit)
 }
 
