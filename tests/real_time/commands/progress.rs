@@ -41,6 +41,8 @@ impl Site {
             (r"(?-u)about [0-9,]+ requests", "about [many] requests"),
             (r"(?-u)[0-9]+\.[0-9]% of all", "[many] of all"),
             (r"(?-u)scaled [0-9a-z]+ ago", "scaled [just] ago"),
+            // Just after a scaling, the first sample may not have arrived yet.
+            (r"CPU is [^\n]+ with one droplet out|The CPU usage is not known[^.]+", "[CPU usage]"),
             (r"configuration to[ \n]+[^\n]+", "configuration to [file]"),
             (r"(?m-u) +$", ""),
         ] {

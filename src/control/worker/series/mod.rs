@@ -3,7 +3,7 @@
 //! display it.
 //!
 //! - `plan` says what a series would do, and whether the cluster can spare its droplets. It has no
-//!   I/O.
+//!   I/O. `step_load` estimates the CPU usage that it shows.
 //! - `run` is the loop, and `result` describes how far the series has come.
 //! - `started` keeps a command from running twice on a droplet.
 //! - `temporary_clone` adds a clone that keeps the cluster at its minimum during the series.
@@ -15,6 +15,7 @@ mod remote;
 mod result;
 mod run;
 mod started;
+mod step_load;
 mod temporary_clone;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -26,6 +27,7 @@ use remote::SharedResults;
 pub(crate) use remote::{DropletResult, find_unreachable, run_on_all};
 pub use run::SeriesNews;
 use started::DoubtfulDroplet;
+use step_load::StepLoad;
 pub use temporary_clone::TemporaryClone;
 
 use crate::control::scaling::OperationState;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 
-use super::{BEING_REMOVED, ExtraClones, RollingSeries, RollingWork, SkippedDroplet};
+use super::{BEING_REMOVED, ExtraClones, RollingSeries, RollingWork, SkippedDroplet, StepLoad};
 use crate::control::next::{Overload, Purpose, RollingStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, PlanOptions, RollingTask, after_addition};
 use crate::control::worker::Evaluation;
@@ -42,10 +42,23 @@ pub(crate) struct SeriesPlan {
     pub overload: Option<Overload>,
     /// A warning that a step would strain the other droplets.
     pub load_warning: Option<Advice>,
+    /// The CPU usage during a step. `None` for queue workers, and if no step concerns the load.
+    pub step_load: Option<StepLoad>,
     /// A warning for each droplet that the running work removes, so that the series will skip it.
     pub leaving: Vec<Advice>,
     /// How long the series usually takes, not counting the run time of its command.
     pub duration: Duration,
+}
+
+impl SeriesPlan {
+    /// Returns the sentences that every plan of this work shows, whether or not it warns.
+    pub fn remarks(&self, work: &RollingWork) -> Vec<String> {
+        let mut remarks = Vec::from_iter(self.step_load.map(|load| load.to_string()));
+        if work.command().is_some() {
+            remarks.push("New clones will not have what the command changes".to_owned());
+        }
+        remarks
+    }
 }
 
 /// Why a series cannot start.
@@ -138,6 +151,7 @@ impl RollingSeries {
             reboots: None,
             overload: None,
             load_warning: None,
+            step_load: StepLoad::estimate(&batches, offer, input.evaluation),
             leaving: Vec::new(),
             duration: series_duration(batches.len(), current, input.spec),
         };

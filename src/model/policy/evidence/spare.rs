@@ -51,6 +51,11 @@ impl<'a> ServingLoad<'a> {
         })
     }
 
+    /// Estimates the mean CPU usage of this many droplets.
+    pub fn mean_with(&self, droplets: usize) -> f64 {
+        self.measured.mean_with(droplets)
+    }
+
     /// Estimates the CPU usage without the `leaving` droplets. Returns `None` if none or all of the
     /// serving droplets leave.
     pub fn without(&self, leaving: &[DropletId]) -> Option<RemainingLoad> {

@@ -125,7 +125,9 @@ fn describe_series(
     let beside = if series.work.command().is_some() { ", plus the command" } else { "" };
     let after = if offer.is_some() { "After the addition, this" } else { "This" };
     let time = format_duration(plan.duration);
-    paragraphs.push(format!("{after} takes about {time}{beside}. Quitting stops the series."));
+    let mut sentences = plan.remarks(&series.work);
+    sentences.push(format!("{after} takes about {time}{beside}. Quitting stops the series."));
+    paragraphs.push(sentences.join(".\n"));
     if offer.is_some() {
         paragraphs.extend(describe_way_around(series, context));
     }

@@ -682,3 +682,18 @@ fn no_typed_or_pasted_text_starts_a_series_or_runs_a_command() {
     let mut session = Session::new(cluster(false), "j j ").with_passing_time();
     assert_eq!(session.type_keys("by", 1200).changes().len(), 1, "a person can still confirm");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_dialog_of_a_series_gives_the_cpu_usage_however_low_it_is() {
+    let mut desk = Desk::open("min = 2").await;
+    for (line, out, is_command) in [
+        (":reboot --all\n", "one droplet", false),
+        (":run --rolling --batch 2 update\n", "2 droplets", true),
+    ] {
+        desk.keys(line).await;
+        desk.screen.expect("% now, and would be ");
+        desk.screen.expect(&format!("% with {out} out."));
+        assert_eq!(desk.screen.text().contains("will not have"), is_command);
+        desk.screen.press(KeyCode::Esc);
+    }
+}

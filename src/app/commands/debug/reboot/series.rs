@@ -44,8 +44,9 @@ pub async fn run(
 
     let offer = find_offer(&series, args.yes, evaluation, &mut controller, session, console).await;
     let planned = series.plan(offer.as_ref(), plan_input(evaluation, session));
-    let SeriesPlan { reboots, overload, load_warning, .. } =
-        planned.map_err(|refusal| refuse(refusal, evaluation))?;
+    let planned = planned.map_err(|refusal| refuse(refusal, evaluation))?;
+    let remarks = planned.remarks(&series.work);
+    let SeriesPlan { reboots, overload, load_warning, .. } = planned;
     let Some(mut plan) = reboots else { unreachable!("a series of reboots has their plan") };
     if let Some(overload) = &overload
         && session.dry_run
@@ -53,6 +54,9 @@ pub async fn run(
         plan.warnings.push(advise!("the series would stop at once: {}", overload));
     }
     plan.warnings.extend(load_warning);
+    for remark in remarks {
+        plan.text.push(format!("{remark}."));
+    }
     scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);
     let preview = Preview::new(&plan, console.style);

@@ -57,12 +57,16 @@ impl<'a> RollingCommand<'a> {
             }
         };
         let time = format_duration(plan.duration);
-        let time = format!("The series takes about {time}, plus the command");
+        let mut lines = plan.remarks(&self.series.work);
+        if count > 1 || self.offer.is_some() {
+            lines.push(format!("The series takes about {time}, plus the command"));
+        }
+        let outline = lines.join("\n");
 
         match (&self.offer, plan.overload, plan.load_warning) {
             (Some(offer), ..) if !offer.is_temporary() => {
                 let task = format!("run the command on {}", plural(count, "droplet"));
-                return confirm_offer(offer, &format!("{time}\n"), &task, session, console);
+                return confirm_offer(offer, &format!("{outline}\n"), &task, session, console);
             }
             (Some(offer), ..) => offer.warnings().into_iter().for_each(|text| self.warn(text)),
             (None, Some(overload), _) if session.dry_run => {
@@ -72,8 +76,8 @@ impl<'a> RollingCommand<'a> {
             (None, None, Some(warning)) => self.warn(warning),
             (None, None, None) => {}
         }
-        if count > 1 || self.offer.is_some() {
-            console.note(&time);
+        if count > 0 {
+            console.note(&outline);
         }
         Ok(())
     }
