@@ -26,8 +26,8 @@ pub(crate) use fold::{Detail, Group};
 pub(crate) use words::{Length, name_setting};
 
 use super::cluster::{
-    DETACHED_TAG, Droplet, DropletId, Lock, Nonce, Observation, RETIRED_TAG, ScalingRecord, Task,
-    WorkRecord, WorkResult,
+    DETACHED_TAG, Droplet, DropletId, Lock, Nonce, Observation, RETIRED_TAG, ReleaseKind,
+    ReleaseRecord, ScalingRecord, Task, WorkRecord, WorkResult,
 };
 use super::release::PastRelease;
 
@@ -40,6 +40,7 @@ pub struct Records<'a> {
     pub(crate) releases: Vec<PastRelease>,
     /// The cluster's droplets, whose tags name the additions and removals that have not ended.
     pub(crate) droplets: Vec<&'a Droplet>,
+    pub(crate) base: Option<DropletId>,
     /// The operations that have a lock or a reservation.
     pub(crate) running: BTreeSet<Nonce>,
 }
@@ -52,6 +53,7 @@ impl<'a> Records<'a> {
             work: work.cloned().collect(),
             releases: PastRelease::all(observation),
             droplets: observation.members.iter().map(|member| &member.droplet).collect(),
+            base: observation.base,
             running: observation.running_operations().collect(),
         }
     }
@@ -78,7 +80,7 @@ struct WorkOnDroplet {
 
 impl Ledger {
     pub fn new(records: Records<'_>) -> Self {
-        let Records { mut scalings, work, releases, droplets, running } = records;
+        let Records { mut scalings, work, releases, droplets, base, running } = records;
         let mut ledger = Self::default();
 
         let mut operations = BTreeMap::<Nonce, OperationRecords>::new();
@@ -98,6 +100,12 @@ impl Ledger {
                 if !scalings.contains(&addition) {
                     scalings.push(addition);
                 }
+            }
+        }
+
+        if let Some(base) = base {
+            for release in &releases {
+                ledger.add_move_of_base(base, &release.record);
             }
         }
 
@@ -135,6 +143,38 @@ impl Ledger {
                 ended_at: record.end.map(|end| end.at),
             });
         }
+    }
+
+    /// Notes that a release has retired the base droplet, or put it back. Neither has a work record, so
+    /// it follows from what the release was to do, and gets the time of the release's end.
+    fn add_move_of_base(&mut self, base: DropletId, release: &ReleaseRecord) {
+        let Some(ended_at) = release.ended_at() else { return };
+        if release.has_failed() {
+            return;
+        }
+
+        let work = self.work_on.entry(base).or_default();
+        let is_move = |it: &&WorkOnDroplet| it.takes_out() || it.ends_detach();
+        let later_moves = work.iter().filter(|it| it.started_at > ended_at).filter(is_move);
+        // A retirement that was only preferred may not have happened.
+        let has_stayed =
+            later_moves.min_by_key(|it| it.started_at).is_some_and(WorkOnDroplet::takes_out);
+        let is_due = release.retires_base || (release.prefers_retirement && !has_stayed);
+
+        let task = if release.returns_base && release.kind == ReleaseKind::Release {
+            Task::Attach
+        } else if is_due && release.base_image != Some(release.version.image) {
+            Task::Detach
+        } else {
+            return;
+        };
+        work.push(WorkOnDroplet {
+            operation: release.operation(),
+            task,
+            result: Some(WorkResult::Done),
+            started_at: ended_at,
+            ended_at: Some(ended_at),
+        });
     }
 
     /// Returns the droplets that have ever been taken out.

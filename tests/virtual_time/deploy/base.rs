@@ -2,9 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dropscale::cluster::{Metric, RETIRED_TAG, Release, ReleaseState};
+use dropscale::cloud::Cloud;
+use dropscale::cluster::{Metric, RETIRED_TAG, Release, ReleaseState, ScalingRecord};
+use dropscale::model::ledger::{Ledger, Records};
 use dropscale::scaling::Change;
 use dropscale::simulator::Flaw;
+use dropscale::worker::EventKind;
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
@@ -384,5 +387,35 @@ async fn a_rollback_retires_a_bad_base_droplet_by_default_at_any_stage_of_its_re
         bench.deploy("--undo --yes").await.succeeds();
         let end = (bench.versions(), is_base_attached(&bench).await);
         assert_eq!(end, (vec![OLD.into(); 2], false), "{version} {has_verdict}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_counts_of_a_scaling_leave_out_the_base_droplet_only_while_it_is_retired() {
+    let mut bench = cluster(2, "");
+    bench.configure().max = 9;
+    let base = bench.look().await.base.unwrap();
+    let mut expected = Vec::new();
+    for stage in 0..3 {
+        match stage {
+            1 => drop(bench.deploy("built --retire-base").await.succeeds()),
+            2 => drop(bench.run(Change::Attach(base)).await),
+            _ => {}
+        }
+        tokio::time::sleep(MINUTE * 2).await;
+        let serving = bench.look().await.serving().count();
+        assert!(bench.up().await.outcome.unwrap().is_done());
+        expected.push(format!("({serving} → {})", serving + 1));
+
+        let tags = bench.cloud(1).tags().await.unwrap();
+        let scalings = ScalingRecord::parse_all("web", tags.iter().map(|tag| tag.name.as_str()));
+        let ledger = Ledger::new(Records::of(&bench.look().await, &scalings));
+        let events = ledger.entries().iter().cloned().map(EventKind::Recorded);
+        let texts: Vec<String> = events.map(|event| event.text().plain()).collect();
+        let counted: Vec<_> = texts.iter().filter(|text| text.contains(" → ")).collect();
+        assert_eq!(counted.len(), expected.len(), "{texts:?}");
+        for (text, counts) in counted.iter().zip(&expected) {
+            assert!(text.contains(counts), "no {counts} in {text}");
+        }
     }
 }

@@ -73,15 +73,18 @@ pub async fn read_parts(
     };
     let has_releases =
         tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some());
-    let releases = if has_releases { read_releases(client, spec).await } else { Ok(Vec::new()) };
+    let releases =
+        if has_releases { read_releases(client, spec).await } else { Ok(Releases::default()) };
 
     let droplets = or_nothing(droplets.map(Some), "no current droplets", console);
     let actions = or_nothing(actions, "no actions on droplets", console);
+    let releases = or_nothing(releases, "no releases", console);
     let tag_names = tags.iter().map(|tag| tag.name.as_str());
     let ledger = Ledger::new(Records {
         scalings: ScalingRecord::parse_all(&spec.clone_prefix, tag_names.clone()),
         work: WorkRecord::parse_all(&spec.clone_prefix, tag_names),
-        releases: or_nothing(releases, "no releases", console),
+        releases: releases.past,
+        base: releases.base,
         droplets: droplets.iter().flatten().collect(),
         // The table calls any work without a result unfinished.
         running: BTreeSet::new(),
@@ -119,14 +122,21 @@ async fn read_actions(client: &Client) -> Result<Vec<DropletAction>, CloudError>
     }
 }
 
+#[derive(Default)]
+struct Releases {
+    past: Vec<PastRelease>,
+    /// The base droplet, which a release may have retired.
+    base: Option<DropletId>,
+}
+
 async fn read_releases(
     client: Arc<dyn Cloud>,
     spec: &Arc<ClusterSpec>,
-) -> Result<Vec<PastRelease>, Failure> {
+) -> Result<Releases, Failure> {
     let metrics = MetricSelection::default();
     let mut observer = Observer::new(client, Arc::new(Processes), Arc::clone(spec), metrics);
     let observation = in_time(observer.read()).await?;
-    Ok(PastRelease::all(&observation))
+    Ok(Releases { past: PastRelease::all(&observation), base: observation.base })
 }
 
 async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result<T, Failure> {
