@@ -152,8 +152,10 @@ struct Usual {
 
 impl Usual {
     fn new(members: &[Member], metric: Metric) -> Option<Self> {
+        // Droplets that get no requests are idle, and would make all others stand out.
+        let serving = members.iter().filter(|member| member.serves());
         let values: Vec<f64> =
-            members.iter().filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
+            serving.filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
         if values.len() < MIN_DROPLETS {
             return None;
         }
@@ -234,15 +236,24 @@ mod tests {
     }
 
     #[test]
+    fn idle_droplets_that_were_taken_out_make_no_other_stand_out() {
+        let mut members = members(&[2.0, 2.0, 2.0, 28.0, 28.0]);
+        for member in &mut members[..3] {
+            member.attached = false;
+        }
+        assert_eq!(odd(&members), vec![None; 5]);
+    }
+
+    #[test]
     fn the_sickest_droplet_comes_first() {
-        let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0]);
+        let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0, 49.0]);
         members[1].attached = false;
         members[5].health = Health::Unhealthy;
         let sorted =
             Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
         assert_eq!(
             sorted.iter().map(|member| member.droplet.id.0).collect::<Vec<_>>(),
-            [5, 3, 2, 1, 0, 4]
+            [5, 3, 2, 1, 0, 4, 6]
         );
     }
 

@@ -41,6 +41,9 @@ use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 use crate::util::amount::dollars;
 
+/// How far the value of a row must be from the others for a note that calls it high or low.
+const MIN_SHOWN_POINTS: f64 = 5.0;
+
 /// The most rows that the table keeps for filtered-out droplets, so that typing doesn't shift it.
 const KEPT_BY_FILTER: usize = 8;
 
@@ -425,8 +428,14 @@ impl<'a> DropletTable<'a> {
         match self.outliers.find(member) {
             // The row has a newer value than the mean that was compared, so that is left out.
             Some(OutlierKind::Far(metric, mean, median)) => {
-                let side = if mean > median { "high" } else { "low" };
                 let others = self.median_of_others(member, metric).unwrap_or(median);
+                let shown = Value::of_droplet(self.context, metric, member).get().unwrap_or(mean);
+                let (side, points) =
+                    if mean > median { ("high", shown - others) } else { ("low", others - shown) };
+                // The newer values may no longer show the difference.
+                if points < MIN_SHOWN_POINTS {
+                    return String::new();
+                }
                 format!("{} {side}, others {}", metric.title(), metric.format(others))
             }
             Some(kind) => kind.text(),
