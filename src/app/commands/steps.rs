@@ -48,7 +48,7 @@ pub fn expected_duration(
     }
 
     let kind = plan.change.kind();
-    let once = kind.expected_duration(&spec.timing);
+    let once = kind.expected_duration(spec);
     let rounds = u32::try_from(plan.droplet_count().div_ceil(MAX_NEW_DROPLETS)).ok()?;
     let total = match kind {
         Kind::Up => (once + observation.preparation_time()) * rounds,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CloneProgress, Kind, OperationState, Outcome, Phase, PhaseState};
-use crate::model::cluster::{CurrentWork, DropletStatus, Member, Task, Timing, WorkKind};
+use crate::model::cluster::{ClusterSpec, CurrentWork, DropletStatus, Member, Task, WorkKind};
 use crate::model::policy::ScalingAction;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,28 +27,22 @@ pub(crate) enum StepState {
 
 impl Kind {
     /// Returns the usual duration of the operation, or zero if it has no fixed phases.
-    pub(crate) fn expected_duration(self, timing: &Timing) -> Duration {
-        let phases: Duration = self.phases().iter().map(|phase| phase.expected(timing)).sum();
-        if matches!(self, Kind::Attach | Kind::PowerOn) {
-            // These also wait for a new health result, which takes half a metrics interval on
-            // average.
-            return phases + timing.metrics_step / 2;
-        }
-        phases
+    pub(crate) fn expected_duration(self, spec: &ClusterSpec) -> Duration {
+        self.phases().iter().map(|phase| phase.expected(spec)).sum()
     }
 
     /// Returns how long the phases before this one usually take.
-    pub(crate) fn expected_before(self, end: Phase, timing: &Timing) -> Duration {
+    pub(crate) fn expected_before(self, end: Phase, spec: &ClusterSpec) -> Duration {
         let earlier = self.phases().iter().take_while(|phase| **phase != end);
-        earlier.map(|phase| phase.expected(timing)).sum()
+        earlier.map(|phase| phase.expected(spec)).sum()
     }
 
     /// Returns how long the operation usually holds the lock.
-    pub(crate) fn expected_lock(self, timing: &Timing) -> Duration {
+    pub(crate) fn expected_lock(self, spec: &ClusterSpec) -> Duration {
         match self {
-            Kind::Attach => self.expected_before(Phase::Health, timing),
-            Kind::PowerOn => self.expected_before(Phase::Boot, timing),
-            _ => self.expected_duration(timing),
+            Kind::Attach => self.expected_before(Phase::Health, spec),
+            Kind::PowerOn => self.expected_before(Phase::Boot, spec),
+            _ => self.expected_duration(spec),
         }
     }
 }

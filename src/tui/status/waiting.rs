@@ -13,7 +13,7 @@ use crate::tui::widgets::RunningOperation;
 
 /// Completes a sentence that begins with "Starts".
 pub fn describe_start(start: &StartTime, context: &Context) -> String {
-    let timing = &context.cluster.spec.timing;
+    let spec = &context.cluster.spec;
     let running = RunningOperation::find_with_lock(context);
     let names = |ids: &[DropletId]| match context.cluster.observation() {
         Some(observation) => droplet_names(ids, observation),
@@ -32,7 +32,7 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
             let Some(running) = RunningOperation::find_obstacle(context) else {
                 return "after the running operation".to_owned();
             };
-            let time = describe_time(&running, running.state.kind.expected_lock(timing), context);
+            let time = describe_time(&running, running.state.kind.expected_lock(spec), context);
             format!("after {}{time}", running.describe_end())
         }
         StartTime::AtNextWait => {
@@ -40,7 +40,7 @@ pub fn describe_start(start: &StartTime, context: &Context) -> String {
             format!("soon, usually within 30s, and at the latest after {end}")
         }
         StartTime::AfterJoining(ids) => {
-            let usual = Kind::Up.expected_before(Phase::Health, timing);
+            let usual = Kind::Up.expected_before(Phase::Health, spec);
             let time = running.map_or_default(|it| describe_time(&it, usual, context));
             format!("after {} {} joined{time}", names(ids), have(ids))
         }

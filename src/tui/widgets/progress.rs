@@ -257,11 +257,21 @@ impl<'a> RunningOperation<'a> {
         }
 
         let passed = self.passed(context);
-        let expected = self.state.kind.expected_duration(&context.cluster.spec.timing);
+        let expected = self.expected_duration(context);
         if passed >= expected {
             return format!("{} so far", format_duration(passed));
         }
         format!("about {} left", format_time_left(expected.saturating_sub(passed)))
+    }
+
+    fn expected_duration(&self, context: &Context) -> Duration {
+        let usual = self.state.kind.expected_duration(&context.cluster.spec);
+        match context.cluster.observation() {
+            Some(observation) if self.state.kind == Kind::Up => {
+                usual + observation.preparation_time()
+            }
+            _ => usual,
+        }
     }
 
     pub fn passed(&self, context: &Context) -> Duration {
@@ -275,14 +285,12 @@ impl<'a> RunningOperation<'a> {
             return release_clock(context).unwrap_or_default();
         }
 
-        let kind = self.state.kind;
         // Another machine that moves no droplet during a release is probably judging it.
         if context.is_releasing() && self.is_unexplained() {
             return String::new();
         }
 
-        let timing = &context.cluster.spec.timing;
-        let expected = kind.expected_duration(timing);
+        let expected = self.expected_duration(context);
         let passed = self.passed(context);
         let of_expected = if expected.is_zero() {
             String::new()

@@ -97,7 +97,7 @@ fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
     for (keys, reason, text, change) in [
         ("jD", "cpu-81-60", "Starts before autoscaling's addition", Change::Detach(clone(1))),
         ("jD", "manual", "within 30s, and at the latest after web003", Change::Detach(clone(1))),
-        ("jb", "cpu-81-60", "Starts after web003 has been added, in about 1m 4s.", reboot),
+        ("jb", "cpu-81-60", "Starts after web003 has been added, in about 3m 4s.", reboot),
     ] {
         let mut screen = Screen::new(Fixture::new(3).scaling_up());
         screen.update_observation(|seen| {

@@ -191,7 +191,7 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
         clone.droplet.tags.push(OperationTag { at, nonce: lock.nonce.for_clone(0) }.pending());
         (clone.droplet.status, clone.attached) = (DropletStatus::New, false);
     });
-    for text in ["bastion is adding web003  ✓ created  ● booting  ○ joined", "1m 1s left", "3 → 4"]
+    for text in ["bastion is adding web003  ✓ created  ● booting  ○ joined", "3m 1s left", "3 → 4"]
     {
         screen.expect(text);
     }

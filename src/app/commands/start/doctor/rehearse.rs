@@ -189,8 +189,7 @@ async fn rehearse(
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
-    let expected =
-        |kind: Kind| Some(round_estimate(kind.expected_duration(&session.spec().timing)));
+    let expected = |kind: Kind| Some(round_estimate(kind.expected_duration(session.spec())));
     console.board(|board| {
         board.announce(vec![REMOVE]);
         board.begin("Add", "one clone".to_owned(), expected(Kind::Up));
