@@ -1,5 +1,7 @@
 //! What the tags say about one operation.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use super::OperationRecords;
@@ -12,6 +14,8 @@ use crate::model::release::PastRelease;
 pub struct Entry {
     pub(crate) id: Nonce,
     pub(crate) started_at: Timestamp,
+    /// The newest time that the records of the operation have.
+    last_step_at: Timestamp,
     pub(crate) subject: Subject,
     pub(crate) progress: Progress,
     /// The droplets that the operation is known to have worked on.
@@ -51,9 +55,12 @@ impl Entry {
             None if release.is_running => Progress::Running,
             None => Progress::Unknown,
         };
+        // The record has its minutes rounded up, so the release has lasted until this time at least.
+        let lasted_until = record.ended_at().map_or(record.at, |at| at - Duration::from_secs(60));
         Self {
             id: record.operation(),
             started_at: record.at,
+            last_step_at: steps.newest_time(record.at.max(lasted_until)),
             progress,
             droplets: steps.droplets(),
             host: record.host.clone(),
@@ -87,11 +94,13 @@ impl Entry {
             None if has_lock || !records.in_progress.is_empty() => Progress::Running,
             None => Progress::Unknown,
         };
+        let last_step_at = record.end.map_or(start.at, |end| end.at.max(start.at));
         let subject =
             Subject::Work { record: Box::new(record), scaling: records.scaling, is_partial };
         Some(Self {
             id,
             started_at: start.at,
+            last_step_at,
             subject,
             progress,
             droplets,
@@ -109,6 +118,12 @@ impl Entry {
             }
             Subject::Work { .. } | Subject::Release(_) => (self.started_at, i32::MAX),
         }
+    }
+
+    /// Returns the place of the entry in a list of events. A failure stands at its end, after whatever
+    /// has caused it. Other entries stand at their start, because their reasons quote that moment.
+    pub(crate) fn listed_at(&self) -> Timestamp {
+        if self.has_failed() { self.last_step_at } else { self.started_at }
     }
 
     /// Returns `None` for a release.
@@ -149,6 +164,12 @@ impl Entry {
 }
 
 impl OperationRecords {
+    /// Returns the last start or end of any work, unless that is before `earliest`.
+    fn newest_time(&self, earliest: Timestamp) -> Timestamp {
+        let all = self.stored.iter().chain(&self.in_progress);
+        all.map(|work| work.end.map_or(work.at, |end| end.at)).fold(earliest, Timestamp::max)
+    }
+
     fn droplets(&self) -> Vec<DropletId> {
         let all = self.stored.iter().chain(&self.in_progress);
         let mut droplets: Vec<DropletId> = all.flat_map(|it| it.droplets.iter().copied()).collect();

@@ -33,11 +33,14 @@ pub fn last_rows(
     let mut events = collect_events(context, &ledger, max_recorded);
     events.retain(is_shown);
 
-    let mut entry_events = assign_ids(ENTRY, ledger.entries().iter().map(entry_event));
+    // The id follows from the start, so that a row stays selected when it moves to its failure.
+    let starts = ledger.entries().iter().map(|it| Event { at: it.started_at, ..entry_event(it) });
+    let mut entry_events = assign_ids(ENTRY, starts);
     let mut rows = Vec::new();
     for Group { entry, details } in ledger.fold(&events) {
-        if entry.is_some() {
-            rows.extend(entry_events.pop().map(|event| EventRow::with_details(event, details)));
+        if let Some(entry) = entry {
+            let Some(event) = entry_events.pop() else { continue };
+            rows.push(EventRow::with_details(Event { at: entry.listed_at(), ..event }, details));
         } else {
             rows.extend(rows_without_record(details));
         }
@@ -62,7 +65,7 @@ pub fn all_events(context: &Context) -> Vec<Event> {
 }
 
 fn entry_event(entry: &Arc<Entry>) -> Event {
-    Event::new(0, entry.started_at, EventKind::Recorded(Arc::clone(entry)))
+    Event::new(0, entry.listed_at(), EventKind::Recorded(Arc::clone(entry)))
 }
 
 /// Returns the events of this process and the recorded ones, the oldest first.

@@ -187,9 +187,18 @@ fn row_period(operation: &Operation, verb: Verb, truth: &Truth) -> Period {
     start - PRECISION..=operation.given_up_at.unwrap_or(operation.ended_at) + delay
 }
 
-/// Returns the seconds between a row and the start of an operation, which includes taking the lock.
+/// Returns true for the recorded failure of an operation, which stands at its end.
+fn is_failure(row: &Row) -> bool {
+    row.claim.host.is_some() && row.text.starts_with("Failed to ")
+}
+
+/// Returns the seconds between a row and the start of an operation, which includes taking the lock, or
+/// between a failure and its end.
 fn distance(row: &Row, operation: &Operation) -> i64 {
     let second = row.at.as_second();
+    if is_failure(row) {
+        return (operation.given_up_at.unwrap_or(operation.ended_at).as_second() - second).abs();
+    }
     (operation.started_at.as_second() - second)
         .max(second - operation.under_way_at.as_second())
         .max(0)
@@ -231,10 +240,15 @@ fn check_row(
     check_result(row, operation, truth)
 }
 
-/// Checks that a row has the time of the start, and the tense of the end of the day.
+/// Checks that a row has the time of the start or of a failure, and the tense of the end of the day.
 fn check_time(row: &Row, operation: &Operation, truth: &Truth) -> Result<(), Problem> {
     let Some(verb) = operation.verb else { return Ok(()) };
-    if row.at > operation.under_way_at + PRECISION {
+    if is_failure(row) {
+        // The row of a release moves with its rollback, which other operations can finish.
+        if verb != Verb::Release && row.at + REFRESH_DELAY < operation.ended_at {
+            return Err((Law::TrueRow, "is earlier than the end of"));
+        }
+    } else if row.at > operation.under_way_at + PRECISION {
         return Err((Law::TrueRow, "is later than the start of"));
     }
 
