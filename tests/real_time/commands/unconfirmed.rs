@@ -162,8 +162,14 @@ fn an_addition_of_autoscaling_steps_aside_for_attach_but_not_for_up() {
 
     site.run("up --yes", 3).says("It is adding web003, which usually takes about");
     site.run("attach web001 --yes", 0).says("web001 gets requests again");
+    let row_of_addition = || {
+        let history = site.run("history --output text", 0).text;
+        history.lines().find(|row| row.contains("  up ")).unwrap().to_owned()
+    };
+    assert!(row_of_addition().contains("  waiting  "), "{}", row_of_addition());
 
     clock.skip(SKIPPED_TIME);
     assert_eq!(auto.end().says("web003 is serving").code, Some(0));
+    assert!(row_of_addition().contains("done after"), "{}", row_of_addition());
     assert_eq!(site.api.members().len(), 4);
 }

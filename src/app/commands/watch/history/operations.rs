@@ -12,7 +12,7 @@ use crate::app::program::console::{Style, safe};
 use crate::control::journal::{Record, RecordKind};
 use crate::control::scaling::{Kind, Phase};
 use crate::model::cluster::{Nonce, Task, WorkResult, elapsed};
-use crate::model::ledger::{Entry, Group, Ledger};
+use crate::model::ledger::{Entry, Group, Ledger, Progress};
 use crate::util::ink::Ink;
 
 /// `existing` are the cluster's droplets, if they are known.
@@ -141,8 +141,16 @@ impl OwnOperation<'_> {
             row[REASON_COLUMN] = plain(safe(last.reason.as_deref().unwrap_or_default(), style));
         } else if end.has_outcome("done") && self.is_left_to_drain(droplets) {
             row[RESULT_COLUMN] = plain("left to drain");
+        } else if end.has_outcome("done") && self.awaits_clones() {
+            row[RESULT_COLUMN] = plain("waiting");
         }
         row
+    }
+
+    /// Returns true for an addition that has stepped aside, and whose clones do not serve yet.
+    fn awaits_clones(&self) -> bool {
+        self.first.operation_kind() == Some(Kind::Up)
+            && self.entry.is_some_and(|entry| entry.progress == Progress::Running)
     }
 
     /// Returns the operation's last record, with the result that it has had in the end. A scaling lasts
