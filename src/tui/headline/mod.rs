@@ -1,6 +1,6 @@
 //! The two rows below the header, on every tab. The first row always starts with the state of the
 //! site: failing, overloaded, slow, unknown or healthy. It then gives the reason, and the key that
-//! helps. The second row says what dropscale is doing, or else shows a warning. Each fact appears
+//! helps. It also has the age of the data. The second row says what dropscale is doing, or else shows a warning. Each fact appears
 //! once, and any further problems are shown as a count that points to the Why tab.
 //!
 //! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists
@@ -35,7 +35,7 @@ use self::news::Subject;
 use self::row::{Part, Priority, Row};
 use super::tab::Tab;
 use super::view::{Context, Target, View};
-use super::widgets::indented;
+use super::widgets::{describe_data_age, indented};
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::DropletId;
 use crate::util::amount::plural;
@@ -152,6 +152,13 @@ fn add_remedy(row: &mut Row, untold: &[News], viewpoint: Viewpoint<'_>) {
     }
 }
 
+/// Adds the age of the data to a row, or returns it if the row has no room.
+fn add_age(row: &mut Row, viewpoint: Viewpoint<'_>) -> Option<Part> {
+    let context = viewpoint.context;
+    let age = Line::styled(describe_data_age(context)?, context.theme().label);
+    row.try_add_before_right(Part::new(Priority::Age, age), viewpoint.width.into())
+}
+
 /// Returns what the rows name. That does not depend on the width.
 pub fn named(viewpoint: Viewpoint<'_>) -> Named {
     let headline = Headline::new(viewpoint);
@@ -187,6 +194,7 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     }
 
     let displaced_keys = if has_trouble { first.take_unfitting_right(width) } else { Vec::new() };
+    let displaced_age = add_age(&mut first, viewpoint);
     let mut first = first.fit(width);
     if action.is_calm
         && has_trouble
@@ -206,6 +214,10 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     }
     if action.has_reason && !has_count && !has_displaced_key && !second.fits_whole(second_width) {
         second.add_right(viewpoint.way_to_why("says why", Priority::Low));
+    }
+
+    if let Some(age) = displaced_age {
+        second.try_add_before_right(age, second_width);
     }
 
     let mut second = second.fit(second_width).into_line(second_width, theme);

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use ratatui::text::Line;
 
 use super::row::{Part, Priority, Row, title};
-use super::{Headline, Viewpoint, action, health};
+use super::{Headline, Viewpoint, action, add_age, health};
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::Metric;
 use crate::model::findings::Level;
@@ -14,6 +14,7 @@ use crate::tui::format::clock_or_day;
 use crate::tui::status::figures::Figures;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
+use crate::tui::widgets::describe_data_age;
 use crate::util::amount::plural;
 
 /// The columns of a time, and the gap after it.
@@ -32,9 +33,17 @@ pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'
     if !key.is_empty() && now.named().keys.is_empty() {
         now.add_right(Part::of_key(&key, "returns", context.theme()));
     }
+    let mut moment = describe_moment(at, context);
+    if add_age(&mut now, present).is_some()
+        && let Some(age) = describe_data_age(present.context)
+    {
+        // The row of the present is full. Beside the past moment, the age has to say what it is about.
+        let age = Line::styled(format!("newest {age}"), context.theme().label);
+        moment.add_right(Part::new(Priority::Always, age));
+    }
 
     let time = clock_or_day(at, context.now, &context.options.zone);
-    [with_label(&time, &describe_moment(at, context), present), with_label("Now", &now, present)]
+    [with_label(&time, &moment, present), with_label("Now", &now, present)]
 }
 
 /// Like [`rows`], for a screen that is frozen at what was the present. Both rows stand still, so that
@@ -45,6 +54,7 @@ pub fn frozen_rows(frozen: Viewpoint<'_>) -> [Line<'static>; 2] {
     let mut then = describe_present(frozen);
     // Drop the right end of the row, because the advice there may be outdated by now.
     then.take_right();
+    add_age(&mut then, frozen);
 
     let time = clock_or_day(context.now, context.now, &context.options.zone);
     let remark = Row::new(Part::new(

@@ -19,6 +19,8 @@ pub enum Priority {
     /// The form is shown even if it does not fit.
     Always,
     Key,
+    /// The age of the data, without which every figure would seem to be of this moment.
+    Age,
     High,
     Medium,
     Low,
@@ -113,6 +115,18 @@ impl Row {
 
     pub fn add_right(&mut self, part: Part) {
         self.parts.push((Side::Right, part));
+    }
+
+    /// Adds a part in front of those at the right end. Returns the part if it does not fit.
+    pub fn try_add_before_right(&mut self, part: Part, width: usize) -> Option<Part> {
+        let first_right = self.parts.iter().position(|(side, _)| *side == Side::Right);
+        let index = first_right.unwrap_or(self.parts.len());
+        self.parts.insert(index, (Side::Right, part));
+        if self.choose_forms(width)[index].is_some() {
+            None
+        } else {
+            Some(self.parts.remove(index).1)
+        }
     }
 
     /// Puts the parts of another row in front.

@@ -49,7 +49,7 @@ pub use release::{
 pub use scroll::{PAGE_ROWS, scrolled};
 pub use selection::{RowSelection, highlight_row};
 pub use sparkline::draw_cpu_sparkline;
-pub use story::{awaits_metrics, draw_story};
+pub use story::{awaits_metrics, describe_data_age, draw_dated_story, draw_story};
 pub use timeline::Timeline;
 use unicode_width::UnicodeWidthStr;
 pub use value::Value;

@@ -89,6 +89,15 @@ fn add_if_known(subjects: &mut Vec<ChartSubject>, metric: Metric, context: &Cont
 
 /// Draws as many charts as there is room for, in one row or two.
 pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
+    draw_charts(frame, area, context, "");
+}
+
+/// Like [`draw_story`], for a page without a headline. The first chart has the age of the data.
+pub fn draw_dated_story(frame: &mut Frame, area: Rect, context: &Context) {
+    draw_charts(frame, area, context, &describe_data_age(context).unwrap_or_default());
+}
+
+fn draw_charts(frame: &mut Frame, area: Rect, context: &Context, note: &str) {
     if area.height < MIN_HEIGHT {
         return;
     }
@@ -97,7 +106,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     let max_per_row = usize::from(area.width / MIN_WIDTH).max(1);
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
     if !has_two_rows {
-        draw_row(frame, area, context, &arrange(subjects, max_per_row, context), true);
+        draw_row(frame, area, context, &arrange(subjects, max_per_row, context), note);
         return;
     }
 
@@ -108,8 +117,8 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
 
     let upper_count = FIRST_ROW.min(max_per_row);
     let shown = arrange(subjects, upper_count + max_per_row, context);
-    draw_row(frame, upper, context, &shown[..upper_count], true);
-    draw_row(frame, lower, context, &shown[upper_count..], false);
+    draw_row(frame, upper, context, &shown[..upper_count], note);
+    draw_row(frame, lower, context, &shown[upper_count..], "");
 }
 
 /// Keeps the most important charts, and orders them from cause to effect.
@@ -135,32 +144,32 @@ fn arrange(
     subjects
 }
 
-/// Says how old the newest sample of a chart is, in whole minutes, so that the screen rarely changes.
-/// A sample of the last minute needs no note.
-fn describe_age(subject: ChartSubject, context: &Context) -> Option<String> {
-    let (ChartSubject::Total(metric) | ChartSubject::Metric(metric)) = subject else { return None };
-    let newest = value::series(context.cluster, metric, None)?.last()?;
-    let time = elapsed(newest.at, context.now);
-    Some(if time.as_secs() < 60 { String::new() } else { format!("data {} old", age(time)) })
+/// Says how old the newest sample is, in whole minutes, so that the screen rarely changes. A sample
+/// of the last minute needs no note.
+pub fn describe_data_age(context: &Context) -> Option<String> {
+    let cluster = context.cluster;
+    let newest_of = |metric| Some(value::series(cluster, metric, None)?.last()?.at);
+    // A release reads the responses more often than the requests.
+    let of_balancer = newest_of(Metric::Requests).max(newest_of(Metric::Errors));
+    let mut others = [Metric::Cpu].into_iter().chain(cluster.policy.metrics());
+    let newest = of_balancer.or_else(|| others.find_map(newest_of))?;
+
+    let time = elapsed(newest, context.now);
+    if time.as_secs() < 60 { None } else { Some(format!("data {} old", age(time))) }
 }
 
-/// Draws charts side by side. With `shows_age`, the first one with samples shows their age.
+/// Draws charts side by side. The first chart of a metric gets the note.
 fn draw_row(
     frame: &mut Frame,
     row: Rect,
     context: &Context,
     subjects: &[ChartSubject],
-    mut shows_age: bool,
+    note: &str,
 ) {
     let places = Layout::horizontal(vec![Constraint::Fill(1); subjects.len()]).split(row);
+    let noted = subjects.iter().find(|subject| **subject != ChartSubject::Droplets).copied();
     for (&subject, &place) in subjects.iter().zip(places.iter()) {
-        let mut note = String::new();
-        if shows_age && let Some(age) = describe_age(subject, context) {
-            note = age;
-            shows_age = false;
-        }
-
-        let charts = Charts::new(context).noting(&note);
+        let charts = Charts::new(context).noting(if Some(subject) == noted { note } else { "" });
         if subject == ChartSubject::Metric(Metric::Disk) {
             // The mean would hide one full disk.
             let fullest = context.cluster.observation().and_then(|seen| seen.fullest_disk());

@@ -14,7 +14,7 @@ use crate::tui::format::{fit, fit_name};
 use crate::tui::view::Context;
 use crate::tui::widgets::account::{configured_cluster, init_line, savings_line};
 use crate::tui::widgets::{
-    self, Chart, Charts, Curve, Heading, draw_story, indented, rows_of, wrap,
+    self, Chart, Charts, Curve, Heading, draw_dated_story, indented, rows_of, wrap,
 };
 
 const MIN_HEIGHT_WITH_FOOT: u16 = 18;
@@ -55,7 +55,7 @@ impl<'a> Foot<'a> {
     /// `charted` is the selected droplet, or else the first one of the selected group.
     pub fn draw(self, frame: &mut Frame, area: Rect, context: &Context, charted: Option<&Member>) {
         if let Some(index) = configured_cluster(context, self.group) {
-            return draw_story(
+            return draw_dated_story(
                 frame,
                 area,
                 &Context { cluster: &context.state.clusters[index], ..*context },

@@ -228,7 +228,9 @@ fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
     for width in 80..=200 {
         screen.resize(width, 24);
         let now = row(&screen, 2);
-        assert!(now.starts_with("Now  ✗ 42% of requests fail") && !now.contains('…'), "{now}");
+        let title = if now.contains("of requests") { "42% of requests fail" } else { "42% fail" };
+        assert!(now.starts_with(&format!("Now  ✗ {title}")) && !now.contains('…'), "{now}");
+        assert!(now.contains("data 1m old") || width < 100, "{now}");
         assert!(now.contains("  T ") && now.contains("Next: remove web001"), "{now}");
         assert!(width < 100 || now.contains("Adding web003"), "{now}");
     }
@@ -268,7 +270,7 @@ fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
 fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert_eq!(row(&screen, 1), "! Overloaded, CPU 100%");
+    assert_eq!(row(&screen, 1), format!("{:<67}data 1m old", "! Overloaded, CPU 100%"));
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
 }
 
