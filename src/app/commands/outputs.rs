@@ -110,7 +110,8 @@ impl CommandOutputs {
             scales_here,
         };
 
-        let notes = check_capacity(assessment.harm, findings, observation, policy);
+        let change = evaluation.problems.change_after_harm();
+        let notes = check_capacity(assessment.harm, change, findings, observation, policy);
         let mut doctor: Vec<String> = notes.into_iter().map(|note| note.problem.plain()).collect();
         doctor.extend(
             values.problems().iter().map(|it| advise!("{}. {}", it.what, it.consequence).plain()),

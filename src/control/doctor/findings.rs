@@ -48,7 +48,7 @@ impl Diagnosis {
 
 fn topic(notice: &Notice) -> Topic {
     match notice.kind {
-        NoticeKind::Finding | NoticeKind::Explained | NoticeKind::Unanswered => {
+        NoticeKind::Finding | NoticeKind::Explained | NoticeKind::RewordedErrors => {
             notice.findings.first().map_or(Topic::Cluster, topic_of_finding)
         }
         NoticeKind::Diagnosis(_) | NoticeKind::LikelyCause(_) if notice.droplet.is_some() => {

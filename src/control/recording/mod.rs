@@ -29,7 +29,7 @@ pub(crate) use entry::{RecordedEvent, time};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use final_logs::FinalLogsHooks;
-pub use incident::{Incident, closing_headline, find_incidents};
+pub use incident::{Incident, closing_headline, find_incidents, find_present_incidents};
 pub(crate) use incident::{IncidentStep, LEAD_UP_S, describe_calm};
 pub use reader::{RecordedPeriod, read_live};
 pub(crate) use replay::Lane;

@@ -4,7 +4,7 @@
 use super::CauseKind;
 use super::text::after_release;
 use super::{Finding, FindingGroup, FindingKind, Level, LikelyCause, Notice, NoticeKind};
-use crate::model::cluster::{Advice, advise};
+use crate::model::cluster::{Advice, ServingChange, advise};
 
 /// What is known about the findings beyond their own fields.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +14,12 @@ pub(super) struct Insight {
     pub are_errors_unanswered: bool,
     /// Whether added droplets only hide errors that go on.
     pub are_errors_diluted: bool,
+    /// See [`super::ProblemList::change_after_harm`].
+    pub change: Option<ServingChange>,
+}
+
+pub(super) fn describe_missing_sample(change: &ServingChange) -> String {
+    format!("No sample {} has arrived yet", change.describe_result())
 }
 
 impl Finding {
@@ -53,13 +59,20 @@ impl Insight {
         percent: f64,
         released: Option<&str>,
     ) -> Notice {
-        let what = if self.are_errors_unanswered {
-            advise!(
-                "{percent:.1}% of all requests are unanswered or fail{}",
-                after_release(released)
-            )
-        } else {
-            group.what()
+        let after = after_release(released);
+        let what = match (&self.change, self.are_errors_unanswered) {
+            (None, false) => group.what(),
+            (None, true) => advise!("{percent:.1}% of all requests are unanswered or fail{after}"),
+            (Some(change), are_unanswered) => {
+                let errors = if are_unanswered {
+                    "requests were unanswered or failed"
+                } else {
+                    "responses were server errors"
+                };
+                let time = change.describe_time();
+                let comma = if after.is_empty() { "" } else { "," };
+                advise!("{percent:.1}% of all {errors} {time}{comma}{after}")
+            }
         };
 
         // Errors that are blamed on a release name its version and its rollback themselves.
@@ -71,12 +84,15 @@ impl Insight {
                 .with_consequence(format!("{}.", cause.statement()))
                 .with_solution(cause.step.clone());
         }
-        let kind =
-            if self.are_errors_unanswered { NoticeKind::Unanswered } else { NoticeKind::Finding };
-        group
-            .notice(kind, what)
-            .with_consequence(group.consequence())
-            .with_solution(group.solution())
+        let is_reworded = self.are_errors_unanswered || self.change.is_some();
+        let kind = if is_reworded { NoticeKind::RewordedErrors } else { NoticeKind::Finding };
+        let notice = group.notice(kind, what).with_solution(group.solution());
+        match &self.change {
+            Some(change) => {
+                notice.with_consequence(format!("{}.", describe_missing_sample(change)))
+            }
+            None => notice.with_consequence(group.consequence()),
+        }
     }
 
     fn describe_checks(&self, group: &FindingGroup<'_>, what: Advice) -> Notice {

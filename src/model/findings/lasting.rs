@@ -57,7 +57,7 @@ impl Notice {
         if let Some(group) = self.group() {
             return group.lasting_text();
         }
-        let names_rollback = self.kind == NoticeKind::Unanswered
+        let names_rollback = self.kind == NoticeKind::RewordedErrors
             && self.findings.iter().any(Finding::has_expiring_advice);
         if self.kind == NoticeKind::UntriedSnapshot || names_rollback {
             return see_status(&self.what);

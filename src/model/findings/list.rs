@@ -11,7 +11,7 @@ use super::text::after_release;
 use super::{
     Finding, FindingKind, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings,
 };
-use crate::model::cluster::{Advice, advise};
+use crate::model::cluster::{Advice, ServingChange, advise};
 use crate::model::policy::evidence::diagnosis::Basis;
 use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 
@@ -30,15 +30,29 @@ pub(crate) struct ProblemSources<'a> {
     pub assessment: &'a Assessment,
     pub findings: &'a [Finding],
     pub cause: Option<LikelyCause>,
+    pub change: Option<ServingChange>,
     /// The warning about a machine that claims to scale, but does not.
     pub overdue: Option<Notice>,
 }
 
 impl ProblemList {
     pub(crate) fn new(sources: ProblemSources<'_>) -> Self {
-        let ProblemSources { evidence, diagnosis, decision, cause, .. } = sources;
+        let ProblemSources { evidence, diagnosis, decision, cause, mut change, .. } = sources;
         let Evidence { observation, spec, policy, .. } = evidence;
-        let load = LoadText { diagnosis, decision, cause: cause.as_ref().map(|it| it.kind) };
+        // While the droplet that is blamed gets requests, a change of the others ends nothing.
+        let is_attached = |id| observation.member(id).is_some_and(|member| member.attached);
+        if let Some(cause) = &cause
+            && cause.kind.is_of_broken_droplets()
+            && cause.suspects.iter().copied().any(is_attached)
+        {
+            change = None;
+        }
+        let load = LoadText {
+            diagnosis,
+            decision,
+            cause: cause.as_ref().map(|it| it.kind),
+            is_harm_past: change.is_some(),
+        };
 
         let mut notices = Notice::of_failures(observation, decision, &spec.timing);
         notices.extend(sources.overdue);
@@ -50,7 +64,7 @@ impl ProblemList {
         }
 
         let Assessment { are_errors_unanswered, are_errors_diluted, .. } = *sources.assessment;
-        let insight = Insight { cause, are_errors_unanswered, are_errors_diluted };
+        let insight = Insight { cause, are_errors_unanswered, are_errors_diluted, change };
         Self::assemble(sources.findings, notices, insight)
     }
 
@@ -105,16 +119,23 @@ impl ProblemList {
 
     /// Returns the list for a screen whose headline has the share of requests that fail.
     pub(crate) fn without_error_share(mut self) -> Self {
+        let failures = match &self.insight.change {
+            Some(change) => format!("Requests failed {}", change.describe_time()),
+            None => "Requests fail".to_owned(),
+        };
         for problem in &mut self.problems {
             if let Some(FindingKind::ServerErrors { released, .. }) = problem.finding_kind() {
-                problem.what = advise!("Requests fail{}", after_release(released.as_deref()));
+                let after = after_release(released.as_deref());
+                let comma =
+                    if self.insight.change.is_some() && !after.is_empty() { "," } else { "" };
+                problem.what = advise!("{failures}{comma}{after}");
                 // Without a cause, the consequence would only say again that requests fail.
                 if problem.kind != NoticeKind::Explained {
                     problem.kind = NoticeKind::Explained;
                     problem.consequence = Advice::default();
                 }
             } else if let Some(sequel) = &problem.sequel {
-                problem.what = "Requests fail".into();
+                problem.what = failures.clone().into();
                 problem.consequence = sequel.into();
             }
         }
@@ -132,6 +153,12 @@ impl ProblemList {
 
     pub(crate) fn cause(&self) -> Option<&LikelyCause> {
         self.insight.cause.as_ref()
+    }
+
+    /// Returns the change of the droplets that may have ended the errors or the slow responses of the
+    /// newest sample. If there is one, every output tells of them in the past tense.
+    pub(crate) fn change_after_harm(&self) -> Option<&ServingChange> {
+        self.insight.change.as_ref()
     }
 
     pub(crate) fn are_errors_unanswered(&self) -> bool {

@@ -11,8 +11,9 @@ pub(crate) enum NoticeKind {
     Finding,
     /// A `Finding` that is described in the words of its likely cause.
     Explained,
-    /// The finding about errors, if most of them are requests that got no response.
-    Unanswered,
+    /// The finding about errors in other words: most of them are requests that got no response, or
+    /// the droplets have changed since their sample.
+    RewordedErrors,
     LikelyCause(CauseKind),
     /// The diagnosis has found that the metrics alone give a wrong idea of the load.
     Diagnosis(LoadSource),

@@ -221,6 +221,11 @@ impl Story {
     }
 
     fn with_text<T>(&self, read: impl FnOnce(&LoadText<'_>) -> T) -> T {
-        read(&LoadText { diagnosis: &self.diagnosis(), decision: &self.decision(), cause: None })
+        read(&LoadText {
+            diagnosis: &self.diagnosis(),
+            decision: &self.decision(),
+            cause: None,
+            is_harm_past: false,
+        })
     }
 }

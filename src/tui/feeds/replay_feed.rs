@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::control::journal::{self, SERVICE_FOLDER};
 use crate::control::recording::{
-    FinalLogs, Incident, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents,
+    FinalLogs, Incident, Playback, RecordedPeriod, Recorder, RecordingKey, find_present_incidents,
     read_live,
 };
 use crate::control::worker::{AppState, PastMetrics};
@@ -180,7 +180,7 @@ impl PastReader {
                 self.recording.add_cause(cause);
             }
             let replay = Playback::new(&self.recording, &self.history, self.recorder.run());
-            let incidents = find_incidents(&self.recording, &replay, &cluster.policy, seen.at);
+            let incidents = find_present_incidents(&self.recording, &replay, cluster, seen.at);
             (Arc::new(replay), Arc::new(incidents))
         } else {
             (known.replay, known.incidents)

@@ -253,8 +253,9 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
 
     let observation = cluster.observation()?;
     let activity = describe_release(context)?;
-    let ReleaseProgress { step, text, .. } =
-        ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
+    let progress = ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
+    let due = progress.describe_due(observation, context.now);
+    let ReleaseProgress { step, text, .. } = progress;
     let style = match step {
         NextStep::Blocked(_) => theme.error,
         NextStep::Wait(Waiting::Doubt(_)) => theme.warning,
@@ -272,6 +273,9 @@ fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
         row.add(Part::new(Priority::High, context.highlight(text)));
         if let Some(time) = release_clock(context) {
             row.add(Part::new(Priority::Medium, Line::styled(time, theme.label)));
+        } else if let Some(due) = due {
+            // A doubt has no known end, so its next sample is the only time that can be given.
+            row.add(Part::new(Priority::Key, Line::styled(due, theme.label)));
         }
     }
 

@@ -5,7 +5,7 @@ use super::news::{News, Subject};
 use super::row::{Part, Priority, Row, title};
 use super::{LogFinding, Viewpoint};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::model::cluster::{Metric, Remedy};
+use crate::model::cluster::{Metric, Remedy, ServingChange};
 use crate::model::findings::{CauseKind, Level, LikelyCause, may_rejected_version_be_to_blame};
 use crate::model::policy::Harm;
 use crate::tui::status::health::is_release_in_doubt;
@@ -46,8 +46,6 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
         add_news(&mut row, &news.remove(index), viewpoint);
     } else if let Some(index) = news.iter().position(|it| it.subject == Subject::Outage) {
         add_news(&mut row, &news.remove(index), viewpoint);
-    } else if is_from_before_change(context) {
-        row.add(Part::new(Priority::High, "This was measured before your change"));
     } else if context.cluster.observation().is_some_and(|it| it.members.is_empty()) {
         row.add(Part::new(Priority::High, "The load balancer has no droplets"));
     } else if let Some(effect) = describe_search(harm) {
@@ -77,15 +75,6 @@ fn fits_rejected_version(context: &Context) -> bool {
     observation.is_some_and(|seen| may_rejected_version_be_to_blame(seen, &cluster.policy))
 }
 
-pub(super) fn is_from_before_change(context: &Context) -> bool {
-    // Only the responses are counted late. Whether droplets serve is current.
-    if matches!(context.harm(), Some(Harm::Down | Harm::Overloaded { .. })) {
-        return false;
-    }
-    let evaluation = context.cluster.evaluation.as_ref();
-    evaluation.is_some_and(|it| it.diagnosis.visitors.awaits_sample_after_change)
-}
-
 /// The logs show failures before the load balancer does.
 fn describe_early_sign(viewpoint: Viewpoint<'_>) -> Option<Row> {
     let finding = viewpoint.context.log_finding()?;
@@ -103,6 +92,14 @@ fn describe_harm(harm: Harm, context: &Context) -> Row {
         Row::new(Part::new(Priority::Always, with_symbol(word)).or_longer(Priority::High, long))
     };
 
+    if let Some(change) = context.change_after_harm()
+        && let Some(forms) = describe_past_harm(harm, change)
+    {
+        let [brief, dated, whole] = forms.map(|words| with_symbol(&words));
+        let part = Part::new(Priority::Always, brief).or_longer(Priority::High, dated);
+        return Row::new(part.or_longer(Priority::Medium, whole));
+    }
+
     match harm {
         Harm::Down => start(level, "Down", context),
         Harm::Errors { percent, are_unanswered }
@@ -115,6 +112,27 @@ fn describe_harm(harm: Harm, context: &Context) -> Row {
         }
         Harm::Overloaded { .. } => with_figure("Overloaded", harm.evidence()),
         Harm::Slow { response_ms } => with_figure("Slow", Metric::ResponseTime.format(response_ms)),
+    }
+}
+
+/// Returns the title of a harm from before a change, in three lengths.
+fn describe_past_harm(harm: Harm, change: &ServingChange) -> Option<[String; 3]> {
+    let time = change.describe_time();
+    match harm {
+        Harm::Errors { percent, are_unanswered }
+        | Harm::UnusualErrors { percent, are_unanswered } => {
+            let share = Harm::format_error_share(percent);
+            let outcome = if are_unanswered { "were unanswered" } else { "failed" };
+            let brief = format!("{share} {outcome}");
+            let dated = format!("{brief} {time}");
+            Some([brief, dated, format!("{share} of requests {outcome} {time}")])
+        }
+        Harm::Slow { response_ms } => {
+            let dated = format!("Was slow {time}");
+            let whole = format!("{dated}, {}", Metric::ResponseTime.format(response_ms));
+            Some(["Was slow".to_owned(), dated, whole])
+        }
+        Harm::Down | Harm::Overloaded { .. } => None,
     }
 }
 

@@ -184,5 +184,7 @@ fn describe_reserve(condition: Condition, figures: Figures, context: &Context) -
 fn is_of_other_count(serving: usize, context: &Context) -> bool {
     let Some(observation) = context.cluster.observation() else { return false };
     let newest = observation.history.iter().rfind(|it| it.values.contains_key(&Metric::Cpu));
-    newest.is_some_and(|sample| (sample.serving - serving as f64).abs() >= 0.5)
+    // In a small cluster, even a part of a step with another droplet changes the mean.
+    let tolerance = (serving as f64 * 0.05).min(0.5);
+    newest.is_some_and(|sample| (sample.serving - serving as f64).abs() >= tolerance)
 }

@@ -46,6 +46,11 @@ impl LogFinding {
             droplets,
         })
     }
+
+    /// Returns true if requests have failed after a change, or if the droplets that fail them are still there.
+    pub fn shows_failures_after(&self, change_at: Timestamp) -> bool {
+        self.is_failure && (self.at > change_at || !self.droplets.is_empty())
+    }
 }
 
 impl Context<'_> {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use ratatui::style::Style;
+use ratatui::text::Line;
 
 use super::action::{Action, Urgency};
-use super::harm::is_from_before_change;
 use super::health::Lead;
 use super::row::{Part, Priority, Row};
 use super::{Viewpoint, taken_out};
@@ -17,6 +17,7 @@ use crate::model::cluster::{
     Busy, Metric, Remedy, elapsed, format_duration, format_time_left, last,
 };
 use crate::model::findings::CauseKind;
+use crate::model::policy::evidence::diagnosis::VisitorTrial;
 use crate::model::policy::evidence::levels::FULL_PERCENT;
 use crate::model::policy::{
     CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
@@ -251,21 +252,26 @@ fn describe_rest(context: &Context) -> String {
 fn describe_patience(decision: &Decision, context: &Context) -> Row {
     let theme = context.theme();
     let state = Autoscaling::of(context.cluster);
-    if !state.is_on() {
-        let words = match state {
-            Autoscaling::Paused { .. } => "Autoscaling is paused",
-            Autoscaling::Advising => "Autoscaling only gives advice",
-            Autoscaling::Ran { .. } => "Autoscaling waits for its next run",
-            _ => "Autoscaling is not running",
-        };
-        return Row::titled(words, theme.label);
+    let absence = match state {
+        _ if state.is_on() => None,
+        Autoscaling::Paused { .. } => Some("Autoscaling is paused"),
+        Autoscaling::Advising => Some("Autoscaling only gives advice"),
+        Autoscaling::Ran { .. } => Some("Autoscaling waits for its next run"),
+        _ => Some("Autoscaling is not running"),
+    };
+    let evaluation = context.cluster.evaluation.as_ref();
+    let trial = evaluation.and_then(|it| it.diagnosis.visitors.trial);
+    // Why a clone is being tried says more than the time of its result.
+    let is_trying = absence.is_none() && matches!(trial, Some(VisitorTrial::Running));
+    if !is_trying && let Some(due) = describe_due_sample(context) {
+        let mut row = Row::titled(due, theme.capacity);
+        if let Some(words) = absence {
+            row.add(Part::new(Priority::High, Line::styled(words, theme.label)));
+        }
+        return row;
     }
-
-    if is_from_before_change(context) {
-        return Row::titled(
-            "Waiting for a sample that shows the effect of your change",
-            theme.capacity,
-        );
+    if let Some(words) = absence {
+        return Row::titled(words, theme.label);
     }
 
     let in_rotation = context.cluster.observation().map_or(decision.current, |seen| {
@@ -273,11 +279,22 @@ fn describe_patience(decision: &Decision, context: &Context) -> Row {
     });
     let mut row =
         Row::titled(format!("Keeping {}", plural(in_rotation, "droplet")), theme.capacity);
-    let evaluation = context.cluster.evaluation.as_ref();
     if let Some(why) = evaluation.and_then(|it| it.load_text().describe_patience()) {
         row.continue_with(Priority::High, why);
     }
+    if let Some(due) = describe_due_sample(context) {
+        row.add(Part::new(Priority::Medium, Line::styled(due, theme.label)));
+    }
     row
+}
+
+/// Says when a sample will show whether a change has ended the harm.
+fn describe_due_sample(context: &Context) -> Option<String> {
+    let change = context.change_after_harm()?;
+    let next = context.cluster.observation()?.next_sample?;
+    let step = context.cluster.spec.timing.metrics_step;
+    let due = next.describe_first_after(change.at(), step, context.now);
+    Some(format!("The first sample {} is {due}", change.describe_result()))
 }
 
 /// Names the loads at which the next changes happen, while the present one is between them.

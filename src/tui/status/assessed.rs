@@ -1,7 +1,7 @@
 //! The published assessment, as far as it is still current, and corrected by live metrics.
 
 use super::{is_disconnected, stale_for};
-use crate::model::cluster::{DropletId, Metric};
+use crate::model::cluster::{DropletId, Metric, ServingChange};
 use crate::model::findings::LikelyCause;
 use crate::model::policy::{Assessment, CapacityEstimate, Harm};
 use crate::tui::view::Context;
@@ -63,6 +63,17 @@ impl<'a> Context<'a> {
         // The droplets of a watched group may be off on purpose.
         let is_watched = self.cluster.group.is_some();
         if harm == Harm::Down && (is_watched || self.lacks_balancer()) { None } else { Some(harm) }
+    }
+
+    /// Returns the change that puts the worst harm into the past tense. Whether droplets serve or are
+    /// overloaded is known for the present, and so are failures in the logs.
+    pub(crate) fn change_after_harm(&self) -> Option<&'a ServingChange> {
+        if matches!(self.harm()?, Harm::Down | Harm::Overloaded { .. }) {
+            return None;
+        }
+        let change = self.cluster.evaluation.as_ref()?.problems.change_after_harm()?;
+        let goes_on = self.log_finding().is_some_and(|it| it.shows_failures_after(change.at()));
+        if goes_on { None } else { Some(change) }
     }
 
     /// Returns true if the worst harm is that requests fail. The headline then has their share.

@@ -468,7 +468,7 @@ async fn errors_from_before_a_detach_send_nobody_to_the_logs() {
     let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 12, "wDy")];
     let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 30).await;
     let outdated: Vec<&String> =
-        screens.iter().filter(|it| it.contains("measured before your change")).collect();
+        screens.iter().filter(|it| it.contains("failed before web002 left")).collect();
     assert!(!outdated.is_empty());
     for screen in outdated {
         assert!(!screen.contains("No cause is known"), "{screen}");

@@ -57,8 +57,16 @@ impl News<'_> {
     /// Adds a line for overload or slowness. Errors and outages are reported in lines of their own.
     fn add_harm(&mut self) {
         if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) = self.assessment.harm {
-            self.add(Rank::Harm, format!("{}: {}", harm.title(), harm.evidence()));
+            let time =
+                if matches!(harm, Harm::Slow { .. }) { self.time_of_harm() } else { String::new() };
+            self.add(Rank::Harm, format!("{}{time}: {}", harm.title(), harm.evidence()));
         }
+    }
+
+    /// Returns the words that date the newest responses, if the droplets have changed since.
+    fn time_of_harm(&self) -> String {
+        let change = self.values.evaluation.problems.change_after_harm();
+        change.map_or_default(|change| format!(" {}", change.describe_time()))
     }
 
     fn add_server_errors(&mut self) {
@@ -76,7 +84,11 @@ impl News<'_> {
         } else {
             format!("{}: {share} of all responses", Metric::Errors.title())
         };
-        self.add(if is_too_high { Rank::Harm } else { Rank::Note }, &text);
+        if is_too_high {
+            self.add(Rank::Harm, text + &self.time_of_harm());
+        } else {
+            self.add(Rank::Note, &text);
+        }
     }
 
     fn add_decision_and_problems(&mut self) {
@@ -119,7 +131,9 @@ impl News<'_> {
         let release = ReleaseProgress::new(observation, spec, policy);
         // A blocked release is explained by a finding instead.
         if !matches!(release.step, NextStep::Blocked(_)) {
-            self.add(rank, &advise!("Release: {}", release.text));
+            let due = release.describe_due(observation, observation.at);
+            let due = due.map_or_default(|due| format!(". {due}"));
+            self.add(rank, &advise!("Release: {}{due}", release.text));
         }
         self.add(rank, release.serving());
         if let Some(running) = Rollout::running(observation, spec, policy) {

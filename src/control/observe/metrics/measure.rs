@@ -15,8 +15,8 @@ use crate::control::observe::resources::creation;
 use crate::control::observe::{MetricSelection, Observer, PARALLEL_REQUESTS};
 use crate::io::cloud::{Cloud, CloudError, Window};
 use crate::model::cluster::{
-    Droplet, DropletSeries, Health, LoadSample, Metric, Observation, Problem, Reading, Responses,
-    Sample, Scope, Stage,
+    Droplet, DropletSeries, Health, LoadSample, Metric, NextSample, Observation, Problem, Reading,
+    Responses, Sample, Scope, Stage, WorkRecord, elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::rule::target::LOOKBACK_STEPS;
@@ -72,7 +72,36 @@ impl Observer {
             observation.problems.push(unread.problem());
         }
         self.adopt_trial_responses(&mut observation);
+        self.expect_next_sample(&mut observation);
+        self.remember_removals(&mut observation);
         Ok(observation)
+    }
+
+    /// Sets the time of the next sample when a new one has arrived, so that a late one becomes overdue.
+    fn expect_next_sample(&mut self, observation: &mut Observation) {
+        let timing = &self.spec.timing;
+        let responses = observation.recent_responses(timing).and_then(<[Responses]>::last);
+        let checked_at = self.samples.checks.reported_until(observation.at, timing.metrics_step);
+        if let Some(newest_at) = responses.map(|step| step.at).or(checked_at)
+            && self.samples.next.is_none_or(|next| next.newest_at < newest_at)
+        {
+            let fetch_at = schedule::next_fetch(newest_at, observation.at, timing);
+            let due_at = fetch_at + observation.refresh_interval(timing.poll);
+            self.samples.next = Some(NextSample { newest_at, due_at });
+        }
+        observation.next_sample = self.samples.next;
+    }
+
+    fn remember_removals(&mut self, observation: &mut Observation) {
+        let removals = &mut self.samples.removals;
+        for clone in observation.members.iter().filter(|it| it.stage() == Stage::Leaving) {
+            if let Some(removal) = WorkRecord::in_progress(&clone.droplet) {
+                removals.insert(clone.droplet.id, removal);
+            }
+        }
+        let kept_for = self.spec.timing.longest_sample_delay();
+        removals.retain(|_, removal| elapsed(removal.at, observation.at) <= kept_for);
+        observation.seen_removals = removals.values().cloned().collect();
     }
 
     /// A release reads the responses more often. The charts must not lag behind its verdict.

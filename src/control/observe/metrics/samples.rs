@@ -10,7 +10,8 @@ use super::counts::Counts;
 use super::form::Defect;
 use crate::control::observe::health::HealthChecks;
 use crate::model::cluster::{
-    DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, Timing, last,
+    DropletId, DropletSeries, Metric, NextSample, Reading, Responses, Sample, Series, Source,
+    Timing, WorkRecord, last,
 };
 use crate::model::policy::RESPONSE_STEPS;
 
@@ -45,6 +46,9 @@ pub struct Samples {
     pub(super) healthy_counts: Series,
     serving_counts: Series,
     first_refresh: Option<Timestamp>,
+    pub(super) next: Option<NextSample>,
+    /// The removals of the clones whose responses can still be in the newest sample.
+    pub(super) removals: BTreeMap<DropletId, WorkRecord>,
     /// When the metrics of each droplet's agent were last fetched.
     fetched_at: BTreeMap<DropletId, Timestamp>,
     revision: u64,

@@ -30,7 +30,7 @@ use self::retold::Retold;
 use self::title::Title;
 use super::entry::{RecordedEvent, RecordedRelease, ReleaseResult, time};
 use super::{Lane, Playback, RecordedPeriod};
-use crate::control::worker::Event;
+use crate::control::worker::{ClusterState, Event};
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
@@ -143,6 +143,30 @@ pub fn find_incidents(
     policy: &Policy,
     now: Timestamp,
 ) -> Vec<Incident> {
+    let is_harm_past = false;
+    find(recording, playback, policy, now, is_harm_past)
+}
+
+/// Like [`find_incidents`], for a cluster that is being watched. An incident does not claim to go on
+/// while the headline tells of its errors in the past tense.
+pub fn find_present_incidents(
+    recording: &RecordedPeriod,
+    playback: &Playback,
+    cluster: &ClusterState,
+    now: Timestamp,
+) -> Vec<Incident> {
+    let evaluation = cluster.evaluation.as_ref();
+    let is_harm_past = evaluation.is_some_and(|it| it.problems.change_after_harm().is_some());
+    find(recording, playback, &cluster.policy, now, is_harm_past)
+}
+
+fn find(
+    recording: &RecordedPeriod,
+    playback: &Playback,
+    policy: &Policy,
+    now: Timestamp,
+    is_harm_past: bool,
+) -> Vec<Incident> {
     let coverage = Coverage::new(playback, policy, now.as_second());
     let facts = RecordedFacts {
         coverage,
@@ -153,6 +177,7 @@ pub fn find_incidents(
         warn_errors: policy.warn_errors,
         step_s: coverage.step_s,
         now: now.as_second(),
+        is_harm_past,
     };
     let episodes = find_episodes(&facts);
 
@@ -191,6 +216,8 @@ struct RecordedFacts<'a> {
     warn_errors: Option<f64>,
     step_s: i64,
     now: i64,
+    /// Whether the droplets have changed since the newest sample, which may have ended its harm.
+    is_harm_past: bool,
 }
 
 impl RecordedFacts<'_> {

@@ -57,18 +57,23 @@ pub fn total_s(episodes: &[&Episode]) -> i64 {
 
 /// Says how long some episodes lasted together, as far as that is known.
 pub fn for_how_long(episodes: &[&Episode]) -> String {
+    let is_ongoing = episodes.iter().any(|episode| episode.ending == Ending::Ongoing);
+    describe_length(episodes, if is_ongoing { " so far" } else { "" })
+}
+
+/// Like [`for_how_long`], without the claim that they go on.
+pub fn for_measured_time(episodes: &[&Episode]) -> String {
+    describe_length(episodes, "")
+}
+
+fn describe_length(episodes: &[&Episode], suffix: &str) -> String {
     let is_exact = episodes.iter().all(|episode| {
         episode.is_start_seen && episode.ending != Ending::Unknown && episode.unmeasured_s() == 0
     });
     let bound = if is_exact { "" } else { "at least " };
-    let so_far = if episodes.iter().any(|episode| episode.ending == Ending::Ongoing) {
-        " so far"
-    } else {
-        ""
-    };
     match total_s(episodes) {
         0 if !is_exact => "for an unknown time".to_owned(),
-        seconds => format!("for {bound}{}{so_far}", length(seconds)),
+        seconds => format!("for {bound}{}{suffix}", length(seconds)),
     }
 }
 

@@ -25,7 +25,7 @@ fn slow_responses(facts: &RecordedFacts, title: &Title) -> Option<String> {
         return None;
     }
     let peak = title::worst(Metric::ResponseTime, &title.slow)?;
-    Some(title::describe_harm(Metric::ResponseTime, peak.value, &title.slow))
+    Some(title::describe_harm(facts, Metric::ResponseTime, peak.value, &title.slow))
 }
 
 fn unrecorded_time(facts: &RecordedFacts, [start, end]: [i64; 2]) -> Option<String> {

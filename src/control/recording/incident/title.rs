@@ -37,7 +37,7 @@ impl<'a> Title<'a> {
 
         let (text, episodes) = if let Some(WorstSample { metric, peak }) = harm {
             let harmful = about(metric, &candidates);
-            (describe_harm(metric, peak.value, &harmful), harmful)
+            (describe_harm(facts, metric, peak.value, &harmful), harmful)
         } else {
             let failures: Vec<&Episode> =
                 candidates.into_iter().filter(|episode| episode.kind == group.first.kind).collect();
@@ -79,8 +79,17 @@ pub fn worst(metric: Metric, episodes: &[&Episode]) -> Option<Sample> {
         .max_by(|left, right| left.value.total_cmp(&right.value))
 }
 
-pub fn describe_harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String {
-    let how_long = for_how_long(episodes);
+pub fn describe_harm(
+    facts: &RecordedFacts,
+    metric: Metric,
+    peak: f64,
+    episodes: &[&Episode],
+) -> String {
+    let how_long = if facts.is_harm_past {
+        phrase::for_measured_time(episodes)
+    } else {
+        for_how_long(episodes)
+    };
     let bursts = match repetitions(episodes) {
         1 => String::new(),
         count => format!(" in {count} bursts"),

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::overdue;
 use crate::control::next::{Goal, Situation};
-use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series};
+use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series, ServingChange};
 use crate::model::findings::{
     CauseHistory, CauseKind, Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind,
     ProblemList, ProblemSources,
@@ -62,7 +62,9 @@ impl Evaluation {
         let evidence = Evidence { observation: &observation, spec, policy: &policy, past };
         let assessment = Assessment::new(&diagnosis, evidence, stolen_percents);
 
+        let change = ServingChange::find(&observation, &spec.timing);
         let circumstances = Circumstances {
+            change: change.as_ref(),
             decision: &decision,
             stolen_percents,
             is_release_suspect: findings.iter().any(Finding::suspects_release),
@@ -77,6 +79,7 @@ impl Evaluation {
             assessment: &assessment,
             findings: &findings,
             cause,
+            change,
             overdue: overdue::find(&decision, situation, &findings),
         });
         Self {
@@ -119,7 +122,8 @@ impl Evaluation {
 
     pub(crate) fn load_text(&self) -> LoadText<'_> {
         let cause = self.cause().map(|cause| cause.kind);
-        LoadText { diagnosis: &self.diagnosis, decision: &self.decision, cause }
+        let is_harm_past = self.problems.change_after_harm().is_some();
+        LoadText { diagnosis: &self.diagnosis, decision: &self.decision, cause, is_harm_past }
     }
 
     pub(crate) fn explanation(&self) -> Explanation {

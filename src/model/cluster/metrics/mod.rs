@@ -2,6 +2,7 @@
 
 pub(super) mod load;
 pub(super) mod metric;
+pub(super) mod next_sample;
 pub(super) mod outliers;
 pub(super) mod own_metric;
 pub(super) mod responses;

@@ -24,7 +24,11 @@ pub(crate) use history::CauseHistory;
 pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
-use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy, advise};
+use super::explained::describe_missing_sample;
+use super::may_rejected_version_be_to_blame;
+use crate::model::cluster::{
+    Advice, DropletId, Health, Member, ReleaseState, Remedy, ServingChange, advise,
+};
 use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::{Decision, Harm};
 
@@ -54,6 +58,7 @@ pub(crate) struct Circumstances<'a> {
     pub stolen_percents: &'a BTreeMap<DropletId, f64>,
     /// Whether lasting errors are blamed on a version, whose rollback is the next step.
     pub is_release_suspect: bool,
+    pub change: Option<&'a ServingChange>,
 }
 
 impl LikelyCause {
@@ -96,7 +101,7 @@ impl LikelyCause {
         if let Some(cause) = history.choose(found, &signs) {
             return Some(cause);
         }
-        Self::unknown(&signs, harm?)
+        Self::unknown(&signs, harm?, circumstances.change)
     }
 
     /// Returns the first cause that the newest samples show.
@@ -119,18 +124,22 @@ impl LikelyCause {
         shared::stopped(signs)
     }
 
-    /// Returns `None` if the harm or a failing health check says enough.
-    fn unknown(signs: &Signs<'_>, harm: Harm) -> Option<Self> {
+    /// Returns `None` if the harm, a failing health check or a rejected version says enough.
+    fn unknown(signs: &Signs<'_>, harm: Harm, change: Option<&ServingChange>) -> Option<Self> {
+        let Evidence { observation, policy, .. } = signs.evidence;
+        let is_rejected =
+            observation.release.as_ref().is_some_and(|it| it.state == ReleaseState::Rejected);
         let is_explained = matches!(harm, Harm::Down | Harm::Overloaded { .. })
-            || signs.evidence.observation.mass_failure().is_some()
+            || (is_rejected && may_rejected_version_be_to_blame(observation, policy))
+            || observation.mass_failure().is_some()
             || !signs.crashed.is_empty();
         if is_explained {
             return None;
         }
-        if signs.diagnosis.visitors.awaits_sample_after_change {
-            // Still give a next step: the droplet that left may not have been the cause, and no
+        if let Some(change) = change {
+            // Still give a next step: the change may not have ended the trouble, and no
             // further notification would follow.
-            let summary = "This was measured before a droplet was taken out or removed";
+            let summary = &describe_missing_sample(change);
             let step =
                 Advice::new("if it goes on, find the cause with ").name(Remedy::SummarizeLogs);
             return Some(Self::of_cluster(CauseKind::Unknown, summary, String::new(), step));

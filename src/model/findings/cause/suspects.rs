@@ -198,7 +198,7 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
         return None;
     }
 
-    let text = LoadText { diagnosis: signs.diagnosis, decision, cause: None };
+    let text = LoadText { diagnosis: signs.diagnosis, decision, cause: None, is_harm_past: false };
     let spread = text.describe_spread()?;
     let summary = "The work is uneven";
     let cause =

@@ -27,6 +27,8 @@ pub(crate) struct LoadText<'a> {
     pub diagnosis: &'a LoadDiagnosis,
     pub decision: &'a Decision,
     pub cause: Option<CauseKind>,
+    /// Whether the droplets have changed since the newest sample, which is then told in the past tense.
+    pub is_harm_past: bool,
 }
 
 /// The words of one concern.

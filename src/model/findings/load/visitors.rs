@@ -37,20 +37,19 @@ impl LoadText<'_> {
     }
 
     fn describe_harm(&self, harm: &RecentTrouble) -> String {
-        let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
         let symptom = match (harm.symptom, harm.has_ended) {
             (TroubleSign::Errors, true) if harm.is_unanswered => {
                 return "requests were unanswered recently".to_owned();
             }
             (TroubleSign::Errors, true) => return "requests failed recently".to_owned(),
             (TroubleSign::SlowResponses, true) => return "responses were slow recently".to_owned(),
-            (TroubleSign::Errors, false) => describe_errors(harm),
+            (TroubleSign::Errors, false) => self.describe_errors(harm),
             (TroubleSign::SlowResponses, false) => {
-                format!("responses take {}", time.unwrap_or_default())
+                self.describe_time(harm.p95_ms.unwrap_or_default())
             }
         };
 
-        if self.diagnosis.visitors.known_good_load.is_none() {
+        if self.diagnosis.visitors.known_good_load.is_none() || self.is_harm_past {
             return symptom;
         }
 
@@ -59,6 +58,21 @@ impl LoadText<'_> {
             format!("{symptom}; each droplet gets {load} requests a second"),
             format!("{symptom}; each droplet gets {load}/s"),
         ])
+    }
+
+    fn describe_errors(&self, harm: &RecentTrouble) -> String {
+        let outcome = match (harm.is_unanswered, self.is_harm_past) {
+            (true, true) => "were unanswered",
+            (true, false) => "are unanswered",
+            (false, true) => "failed",
+            (false, false) => "fail",
+        };
+        format!("{:.0}% of the requests {outcome}", harm.error_share * 100.0)
+    }
+
+    fn describe_time(&self, p95_ms: f64) -> String {
+        let verb = if self.is_harm_past { "took" } else { "take" };
+        format!("responses {verb} {}", Metric::ResponseTime.format(p95_ms))
     }
 
     pub(super) fn describe_overload(&self) -> Option<Description> {
@@ -73,6 +87,12 @@ impl LoadText<'_> {
                     Description::new(self.describe_harm(harm), effect).following_harm(None),
                 );
             }
+            TroubleSign::Errors if self.is_harm_past => {
+                "requests failed, perhaps because of the last removal"
+            }
+            TroubleSign::SlowResponses if self.is_harm_past => {
+                "responses were slow, perhaps because of the last removal"
+            }
             TroubleSign::Errors => "requests fail, perhaps because of the last removal",
             TroubleSign::SlowResponses => "responses are slow, perhaps because of the last removal",
         };
@@ -83,10 +103,8 @@ impl LoadText<'_> {
         let harm = self.diagnosis.visitors.harm.as_ref()?;
         let trial = self.diagnosis.visitors.trial?;
         let symptom = match (harm.symptom, harm.p95_ms) {
-            (TroubleSign::SlowResponses, Some(p95_ms)) => {
-                format!("responses take {}", Metric::ResponseTime.format(p95_ms))
-            }
-            _ => describe_errors(harm),
+            (TroubleSign::SlowResponses, Some(p95_ms)) => self.describe_time(p95_ms),
+            _ => self.describe_errors(harm),
         };
         let has_other_cause =
             self.cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
@@ -243,11 +261,6 @@ impl LoadText<'_> {
         let good = format_load(self.diagnosis.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")
     }
-}
-
-fn describe_errors(harm: &RecentTrouble) -> String {
-    let outcome = if harm.is_unanswered { "are unanswered" } else { "fail" };
-    format!("{:.0}% of the requests {outcome}", harm.error_share * 100.0)
 }
 
 fn describe_errors_after_scale_up(

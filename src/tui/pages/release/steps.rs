@@ -87,6 +87,9 @@ impl Comparison<'_> {
         if let Some(present) = self.describe_present(&progress) {
             sentences.push(present + ".");
         }
+        if let Some(due) = progress.describe_due(self.observation, context.now) {
+            sentences.push(due + ".");
+        }
 
         let is_blocked = matches!(progress.step, NextStep::Blocked(_));
         let style = if is_blocked { context.theme().error } else { Style::new() };

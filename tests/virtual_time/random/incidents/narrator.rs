@@ -119,7 +119,7 @@ async fn while_an_incident_lasts_only_a_moved_cursor_brings_the_headline_of_the_
 async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_in_the_headline() {
     let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
     night.change("web-base", 0, |world, _| world.stall_database(true)).await;
-    let figure = regex::Regex::new("[0-9]% (errors|of (all |the )?re)").unwrap();
+    let figure = regex::Regex::new("[0-9]% (errors|failed|of (all |the )?re)").unwrap();
 
     for _ in 0..4 {
         night.pass(4).await;

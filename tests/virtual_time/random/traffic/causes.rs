@@ -8,6 +8,7 @@ use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
 
+use super::consistency::is_unknown;
 use super::day::{Day, Kind, Trouble};
 use super::random::{between, draw};
 use super::run::{MINUTE, Outcome, run_with};
@@ -154,7 +155,7 @@ fn score(seeds: Vec<u64>) {
         for (minute, cause) in (0..).zip(&causes) {
             match cause.as_deref() {
                 None => {}
-                Some("No cause is known") => minutes.unknown += 1,
+                Some(cause) if is_unknown(cause) => minutes.unknown += 1,
                 Some(cause) if is_true(cause, minute, &day, &outcome) => minutes.right += 1,
                 Some(cause) => {
                     minutes.wrong += 1;

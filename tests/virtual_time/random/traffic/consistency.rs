@@ -37,6 +37,31 @@ const CAUSES: [&str; 13] = [
     "The work is uneven",
 ];
 
+fn has_any(text: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| text.contains(word))
+}
+
+/// Returns the words for slow responses in `status` and in `doctor`, and for errors in `doctor`.
+fn words_of_harm(is_past: bool) -> [&'static [&'static str]; 3] {
+    if !is_past {
+        return [
+            &["Slow responses:"],
+            &["slow responses ("],
+            &["requests fail (", "are server errors"],
+        ];
+    }
+    [
+        &["Slow responses before", "Slow responses when"],
+        &["slow responses before", "slow responses when"],
+        &["requests failed before", "requests failed when", "errors before", "errors when"],
+    ]
+}
+
+/// Returns true for the words that stand in place of a cause.
+pub fn is_unknown(cause: &str) -> bool {
+    cause == "No cause is known" || cause.starts_with("No sample with")
+}
+
 /// Compares the screen with what the commands would say if they knew as much as its control loop.
 fn contradiction(moment: &Moment) -> Option<String> {
     find_contradiction(moment, moment.commands(), false)
@@ -63,15 +88,18 @@ fn find_contradiction(
     let headline = overview.lines().nth(1).unwrap().trim();
 
     let title = headline.split("  ").next().unwrap();
-    let is_slow = title == "! Slow" || title.starts_with("! Slow, ");
+    let is_slow = title.starts_with("! Slow") || title.starts_with("! Was slow");
     let is_overloaded = title.starts_with("! Overloaded, ");
     let has_errors =
-        title.contains('%') && (title.ends_with(" fail") || title.ends_with(" unanswered"));
+        title.contains('%') && (title.contains(" fail") || title.contains(" unanswered"));
     let is_down = title == "✗ Down";
     let has_harm = is_slow || is_overloaded || has_errors || is_down;
-    let is_diagnosed = status.contains("responses take") || status.contains("requests fail");
-    let doctor_has_errors =
-        doctor.contains("requests fail (") || doctor.contains("are server errors");
+    let is_diagnosed = has_any(&status, &["responses take", "responses took", "requests fail"]);
+
+    // Every output must have the tense of the headline.
+    let is_past = has_any(title, &[" failed", " were unanswered", "Was slow"]);
+    let [slow_in_status, slow_in_doctor, errors_in_doctor] = words_of_harm(is_past);
+    let doctor_has_errors = has_any(&doctor, errors_in_doctor);
 
     let capacity_in = |text: &str| {
         let forms = ["/s of about ", "/s, capacity about ", "/s, capacity "];
@@ -102,16 +130,13 @@ fn find_contradiction(
         text.contains(cause) || (may_know_less && !CAUSES.iter().any(|other| text.contains(other)))
     };
     let checks = [
-        (
-            "cause in the headline",
-            !has_harm || cause == "No cause is known" || overview.contains(cause),
-        ),
+        ("cause in the headline", !has_harm || is_unknown(cause) || overview.contains(cause)),
         ("cause in status", agrees(&status)),
         ("cause in doctor", agrees(&doctor)),
         ("healthy during harm", !(has_harm && header.contains('●'))),
         ("harm only in the diagnosis", has_harm || !is_diagnosed || status.contains(" recently")),
-        ("slow in status", is_slow == status.contains("Slow responses:")),
-        ("slow in doctor", is_slow == doctor.contains("slow responses (")),
+        ("slow in status", is_slow == has_any(&status, slow_in_status)),
+        ("slow in doctor", is_slow == has_any(&doctor, slow_in_doctor)),
         (
             "overload in status",
             is_overloaded == status.lines().any(|line| line.starts_with("Overloaded:")),

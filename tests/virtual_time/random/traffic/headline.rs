@@ -55,6 +55,9 @@ impl Reader {
 /// Returns what a person would call the same cause.
 fn gist(summary: &str) -> String {
     let has = |words: &[&str]| words.iter().any(|word| summary.contains(word));
+    if super::consistency::is_unknown(summary) {
+        return "No cause is known".to_owned();
+    }
     if has(&["Traffic", "verloaded", "at the maximum"]) {
         return "traffic".to_owned();
     }

@@ -9,7 +9,7 @@ use dropscale::simulator::{ApiFault, RequestKind};
 use tokio::time::sleep;
 
 use super::causes::{causes, causes_after};
-use super::consistency::contradiction_with;
+use super::consistency::{contradiction_with, is_unknown};
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::outputs::{end_without_scaling, moments, visits};
 use super::run::{MINUTE, Outcome, run_with, run_with_notifications};
@@ -190,7 +190,8 @@ fn a_bug_is_neither_a_database_nor_an_overload() {
     let beside_backup =
         Day::new(1, 10.0, 14).with(soon(Kind::Backup)).with(soon(Kind::UsualErrors(0.1)));
     for day in [site(14).with(soon(Kind::FailingDatabase(0.9))), beside_backup] {
-        assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "No cause is known");
+        let cause = causes(&day).0.pop().unwrap().unwrap();
+        assert!(is_unknown(&cause), "{cause}");
     }
 }
 
@@ -280,7 +281,7 @@ fn droplets_that_only_differ_are_not_accused() {
         let (causes, _) = causes(&site(32).with(difference).with(errors).with_step(2, 110.0));
         let causes: Vec<String> = causes.into_iter().flatten().collect();
         assert!(
-            !causes.is_empty() && causes.iter().all(|it| !it.contains("web")),
+            !causes.is_empty() && causes.iter().all(|it| is_unknown(it) || !it.contains("web")),
             "{difference:?}: {causes:?}"
         );
     }

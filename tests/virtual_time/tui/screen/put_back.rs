@@ -144,5 +144,7 @@ fn above_the_past_an_outage_does_not_hide_the_key() {
     let mut screen = draining_after("dy");
     screen.resize(120, 24);
     super::headline::show_past_during_outage(&mut screen);
-    screen.expect("Now  ✗ 42% of requests fail  Removing web003  A puts it back");
+    screen.expect(
+        "Now  ✗ 42% of requests failed before web003 left  Removing web003  A puts it back",
+    );
 }

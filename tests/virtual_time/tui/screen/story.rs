@@ -512,7 +512,7 @@ async fn a_release_is_one_row_with_its_verdict() {
             let mut texts = texts(&rows);
             texts.retain(|text| {
                 !text.contains("server errors after") && text.to_lowercase().contains("release")
-                    || text.contains("web00")
+                    || text.contains("web00") && !text.contains("server errors before")
             });
             assert!(matches!(texts[..], [only] if only.starts_with(row)), "{}", screen.text());
         }

@@ -26,12 +26,13 @@ impl Visitors {
         let title = row.trim_start().split("  ").next()?;
         let (symbol, words) = title.split_once(' ')?;
         let is_share =
-            words.contains('%') && (words.ends_with(" fail") || words.ends_with(" unanswered"));
+            words.contains('%') && (words.contains(" fail") || words.contains(" unanswered"));
         Some(match (symbol, words.split(", ").next()?) {
             ("●", "Healthy") => Self::Healthy,
             ("○" | "!" | "✗", "Unknown") => Self::Unknown,
             ("!", "Overloaded") => Self::Overloaded,
             ("!", "Slow") => Self::Slow,
+            ("!", start) if start.starts_with("Was slow") => Self::Slow,
             ("✗", "Down" | "Failing" | "Requests fail") => Self::Failing,
             ("!" | "✗", _) if is_share => Self::Failing,
             _ => return None,

@@ -393,7 +393,8 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let mut found = check_configuration(session);
     found.extend(diagnose(&facts, &key_need, &evaluation.problems));
     let harm = evaluation.assessment.harm;
-    found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
+    let change = evaluation.problems.change_after_harm();
+    found.extend(check_capacity(harm, change, findings, observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
     found.extend(Box::pin(try_clone_check(&*session.hooks, observation, &cluster.spec)).await);
 

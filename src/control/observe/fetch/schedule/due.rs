@@ -133,6 +133,15 @@ pub(super) fn period(at: Timestamp, steps: u32, timing: &Timing) -> i64 {
     (at.as_millisecond() - ms(timing.metrics_step / 2)).div_euclid(ms(timing.metrics_step * steps))
 }
 
+/// Returns when the sample after the one of `newest_at` will be fetched, if that one has arrived now.
+pub(crate) fn next_fetch(newest_at: Timestamp, now: Timestamp, timing: &Timing) -> Timestamp {
+    let step = timing.metrics_step;
+    let step_ms = i64::try_from(step.as_millis()).unwrap_or(i64::MAX).max(1);
+    // No sample is expected before the period that follows its step.
+    let next_period = period(now.max(newest_at + step / 2), 1, timing) + 1;
+    Timestamp::from_millisecond(next_period.saturating_mul(step_ms)).map_or(now, |at| at + step / 2)
+}
+
 /// Returns true if no new sample is expected between two times.
 pub(crate) fn is_same_step(earlier: Timestamp, later: Timestamp, timing: &Timing) -> bool {
     period(earlier, 1, timing) == period(later, 1, timing)

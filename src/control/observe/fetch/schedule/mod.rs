@@ -16,7 +16,7 @@ use std::time::Duration;
 pub use due::decision_range;
 pub(super) use due::is_same_step;
 use due::{Due, period};
-pub(crate) use due::{FINE_STEPS, before};
+pub(crate) use due::{FINE_STEPS, before, next_fetch};
 use jiff::Timestamp;
 use share::{BALANCER_REQUESTS, Budget, RequestCount};
 pub(super) use share::{SHARE_OF_HOUR, SHARE_OF_MINUTE};
