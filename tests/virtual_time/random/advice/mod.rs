@@ -18,13 +18,15 @@
 //!    droplet (`purchases`).
 //! 8. A confirmed change starts when its dialog said, unless something new happened in between.
 //!    `starts` has days of its own for that, because a person who follows the headline is never in a hurry.
+//! 9. The headline has the right tense and the age of its data (`real_pace`, which also has days of its own).
 
 pub mod events;
 pub mod figures;
 pub mod headline;
 pub mod person;
 mod purchases;
-mod second_screen;
+mod real_pace;
+pub mod second_screen;
 mod starts;
 mod story;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyModifiers};
 use dropscale::control::recording::{
-    Playback, RecordedPeriod, Recorder, find_incidents, record_state,
+    Playback, RecordedPeriod, Recorder, find_present_incidents, record_state,
 };
 use dropscale::simulator::SharedWorld;
 use dropscale::tui::{Options, RecordedPast, fixtures};
@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::purchases::Purchases;
+use super::real_pace::{Changes, find_wrong_age};
 use super::{events, figures, headline};
 use crate::random::traffic::day::{Day, Kind, Trouble};
 use crate::random::traffic::run::{MINUTE, run_with};
@@ -25,13 +26,13 @@ use crate::support::recorded_cluster::{API, RETENTION};
 use crate::tui::screen::Screen;
 
 pub const SIZES: [(u16, u16); 3] = [(80, 24), (120, 36), (200, 60)];
-const TABS: [char; 7] = ['i', 'p', 'T', 'e', 'R', 'w', 'c'];
+pub const TABS: [char; 7] = ['i', 'p', 'T', 'e', 'R', 'w', 'c'];
 
 /// Every part of a period has failed if this share of its requests has.
 const FAILING_SHARE: f64 = 0.1;
 
 /// The step of the metrics.
-const STEP: Duration = Duration::from_secs(120);
+pub const STEP: Duration = Duration::from_secs(120);
 
 /// The present is known after a whole step, its delay, and the next refresh.
 pub const TIME_TO_KNOW: Duration = Duration::from_secs(420);
@@ -46,21 +47,21 @@ struct Totals {
 }
 
 /// What the interface records, as far as it has been read.
-struct Recording {
+pub struct Recording {
     folder: TempDir,
     recorder: Arc<Recorder>,
     period: RecordedPeriod,
 }
 
 impl Recording {
-    fn start(interface: &Handle) -> Self {
+    pub fn start(interface: &Handle) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let recorder = Arc::new(Recorder::new(folder.path(), API, RUN, RETENTION));
         tokio::spawn(record_state(Arc::clone(&recorder), interface.state.clone()));
         Self { folder, recorder, period: RecordedPeriod::default() }
     }
 
-    fn read(&mut self, state: &AppState, now: Timestamp) -> RecordedPast {
+    pub fn read(&mut self, state: &AppState, now: Timestamp) -> RecordedPast {
         let cluster = &state.clusters[0];
         let account = cluster.observation().and_then(|seen| seen.account_id.as_deref());
         self.recorder.flush(MINUTE);
@@ -68,7 +69,7 @@ impl Recording {
         self.period.read(self.folder.path(), key, [0, i64::MAX]).unwrap();
 
         let replay = Arc::new(Playback::new(&self.period, &cluster.history, RUN));
-        let incidents = Arc::new(find_incidents(&self.period, &replay, &cluster.policy, now));
+        let incidents = Arc::new(find_present_incidents(&self.period, &replay, cluster, now));
         RecordedPast { replay, incidents, ..RecordedPast::default() }
     }
 }
@@ -81,6 +82,7 @@ pub struct SecondScreen {
     truth: Vec<Totals>,
     recording: Recording,
     purchases: Purchases,
+    changes: Changes,
 }
 
 impl SecondScreen {
@@ -89,7 +91,8 @@ impl SecondScreen {
         let glances = rng.usize(..TABS.len() * SIZES.len());
         let recording = Recording::start(interface);
         let purchases = Purchases::default();
-        Self { screen, world, rng, glances, truth: Vec::new(), recording, purchases }
+        let changes = Changes::default();
+        Self { screen, world, rng, glances, truth: Vec::new(), recording, purchases, changes }
     }
 
     /// Returns what is wrong with the next screen, and its text.
@@ -103,12 +106,17 @@ impl SecondScreen {
         });
 
         self.world.with(|world| self.purchases.observe(world, at));
+        self.world.with(|world| self.changes.observe(world, at));
 
         self.screen.app.set_past(self.recording.read(&state, at));
         self.screen.app.show_state(state);
         self.show_next();
         let text = self.screen.text();
         if let Some(fault) = self.find_fault(&text, at) {
+            return Some(format!("{fault}:\n{text}"));
+        }
+        if let Some(fault) = self.changes.find_wrong_tense(&text, at).or(find_wrong_age(&text, at))
+        {
             return Some(format!("{fault}:\n{text}"));
         }
         self.read_all_events()

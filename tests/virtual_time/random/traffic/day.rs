@@ -349,7 +349,12 @@ impl Day {
         let Self { size, rate, night, past_hours, history_minutes, .. } = self;
         let hour_limit = 5000 * self.request_limit_factor;
         let minute_limit = 250 * self.request_limit_factor;
-        let reports = self.reports.settings();
+        // Without lags of their own, all sources follow `World::set_metrics_lag`.
+        let reports = if self.reports == Reports::default() {
+            "reports = { health_window = '0s' }".to_owned()
+        } else {
+            self.reports.settings()
+        };
         let lag_s = self.reports.droplet_lag_s();
         let tag = self.balancer_tag.map_or_default(|tag| format!("tag = '{tag}',"));
         let mut text = format!(

@@ -44,6 +44,7 @@ mod paste;
 mod patch_day;
 mod put_back;
 mod readable;
+mod real_pace;
 mod reboot;
 mod recording;
 mod release;
