@@ -10,7 +10,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Paragraph;
+use ratatui::widgets::{Block, Paragraph};
 
 /// The steps have a row of their own, below a sentence that may need two.
 const SENTENCE_ROWS: u16 = 3;
@@ -40,8 +40,8 @@ const WIDE: u16 = 110;
 /// The minimum height of the charts, in rows.
 const MIN_CHART: u16 = 6;
 
-/// On a tall page, the charts take all but this many rows.
-const MAX_ROWS_BELOW_CHARTS: u16 = 25;
+/// A release has only a few samples, which gain nothing from more rows.
+const MAX_CHART: u16 = 14;
 const MAX_LOG_LINES: u16 = 10;
 
 const BORDER_ROWS: u16 = 2;
@@ -169,7 +169,7 @@ impl<'a> Comparison<'a> {
             self.version_row(&self.new, theme.capacity, width)?,
         ];
         // The counts include the base droplet, but the means do not.
-        let note = "means of the clones".to_owned();
+        let note = "averages of the clones".to_owned();
         Some(EvidencePanel { title: "Versions".to_owned(), note, lines })
     }
 
@@ -284,7 +284,10 @@ impl<'a> Comparison<'a> {
         let lanes = self.lanes();
         let releases = self.releases();
 
-        let areas = Areas::new(area, evidence.as_ref(), rows_of(&lanes), rows_of(&releases));
+        let releases_width = if area.width >= WIDE { area.width / 2 } else { area.width };
+        let room = self.releases_panel().inner(Rect { width: releases_width, ..area });
+        let release_rows = rows_of(&fit_lines(releases.clone(), room));
+        let areas = Areas::new(area, evidence.as_ref(), rows_of(&lanes), release_rows);
 
         self.draw_charts(frame, areas.charts);
         self.draw_lanes(frame, areas.lanes, &lanes);
@@ -294,8 +297,12 @@ impl<'a> Comparison<'a> {
         }
     }
 
+    fn releases_panel(&self) -> Block<'static> {
+        panel(self.context.theme(), "Releases".bold())
+    }
+
     fn draw_releases(&self, frame: &mut Frame, area: Rect, releases: Vec<Line<'static>>) {
-        let block = panel(self.context.theme(), "Releases".bold());
+        let block = self.releases_panel();
         let lines = fit_lines(releases, block.inner(area));
         frame.render_widget(Paragraph::new(lines).block(block), area);
     }
@@ -324,7 +331,8 @@ struct Areas {
 }
 
 impl Areas {
-    /// The charts and the evidence get their rows first. The lists share the rest.
+    /// The charts and the evidence get their rows first. The lists share the rest, and end with
+    /// their content.
     fn new(
         page: Rect,
         shown_evidence: Option<&EvidencePanel>,
@@ -339,7 +347,14 @@ impl Areas {
             }
             None => 0,
         };
-        let list_rows = page.height.saturating_sub(chart_rows + evidence_rows);
+        let [lane_rows, release_rows] =
+            [lane_count, release_count].map(|count| count.saturating_add(BORDER_ROWS));
+        let wanted_rows = if page.width >= WIDE {
+            lane_rows.max(release_rows)
+        } else {
+            lane_rows.saturating_add(release_rows)
+        };
+        let list_rows = wanted_rows.min(page.height.saturating_sub(chart_rows + evidence_rows));
 
         let heights = [chart_rows, list_rows, evidence_rows];
         let [charts, lists, evidence] =
@@ -360,8 +375,7 @@ fn chart_rows(page: Rect) -> u16 {
     if page.height < 2 * MIN_CHART {
         return 0;
     }
-    let usual_rows = (page.height * 2 / 5 - 1).max(MIN_CHART);
-    usual_rows.max(page.height.saturating_sub(MAX_ROWS_BELOW_CHARTS))
+    (page.height * 2 / 5 - 1).clamp(MIN_CHART, MAX_CHART)
 }
 
 /// In a small terminal, earlier releases get no rows, because the droplets matter more.
@@ -369,7 +383,7 @@ fn rows_for_releases(list_rows: u16, lane_count: u16, release_count: u16) -> u16
     const THREE_LANES: u16 = 3 + BORDER_ROWS;
     const ONE_RELEASE: u16 = 1 + BORDER_ROWS;
 
-    if list_rows < THREE_LANES + ONE_RELEASE {
+    if list_rows < THREE_LANES.min(lane_count.saturating_add(BORDER_ROWS)) + ONE_RELEASE {
         return 0;
     }
     let spare_rows = list_rows.saturating_sub(lane_count.saturating_add(BORDER_ROWS));
@@ -522,8 +536,10 @@ fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
         Layout::vertical([Constraint::Length(chart_rows(area)), Constraint::Fill(1)]).areas(area);
     let has_charts = draw_responses(frame, charts, context, Charts::new(context), None);
     let list = if has_charts { list } else { charts.union(list) };
+    let lines = snapshot_lines(context);
+    let height = rows_of(&lines).max(1).saturating_add(BORDER_ROWS).min(list.height);
     frame.render_widget(
-        Paragraph::new(snapshot_lines(context)).block(panel(context.theme(), "Snapshots".bold())),
-        list,
+        Paragraph::new(lines).block(panel(context.theme(), "Snapshots".bold())),
+        Rect { height, ..list },
     );
 }

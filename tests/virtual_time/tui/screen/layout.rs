@@ -197,13 +197,23 @@ fn the_age_of_the_data_changes_once_a_minute() {
 }
 
 #[test]
-fn in_a_large_terminal_the_charts_of_why_and_release_take_the_spare_rows() {
-    for key in ["w", "R"] {
-        let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), (200, 60));
-        screen.keys(key);
-        let text = screen.text();
-        let rows: Vec<&str> = text.lines().collect();
-        assert!(rows.iter().position(|row| row.starts_with('╰')).unwrap() > 30, "{text}");
-        assert!(rows[58].starts_with('╰'), "{text}");
-    }
+fn in_a_large_terminal_the_chart_of_why_takes_the_spare_rows() {
+    let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), (200, 60));
+    screen.keys("w");
+    let text = screen.text();
+    let rows: Vec<&str> = text.lines().collect();
+    assert!(rows.iter().position(|row| row.starts_with('╰')).unwrap() > 30, "{text}");
+    assert!(rows[58].starts_with('╰'), "{text}");
+}
+
+#[test]
+fn the_panels_of_a_release_end_with_their_content() {
+    let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), (200, 60));
+    screen.keys("R");
+    let text = screen.text();
+    let rows: Vec<&str> = text.lines().collect();
+    let first = |corner| rows.iter().position(|row| row.starts_with(corner)).unwrap();
+    assert_eq!(first('╰') - first('╭') + 1, 14, "{text}");
+    let last = rows.iter().rposition(|row| row.starts_with('╰')).unwrap();
+    assert_eq!(last - first('╰'), 3, "an empty list of snapshots has one row:\n{text}");
 }

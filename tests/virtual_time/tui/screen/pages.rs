@@ -94,7 +94,7 @@ fn the_release_page_compares_both_versions() {
     for text in [
         "Trying web-v2",
         "1 droplet   20% of traffic",
-        "means of the clones",
+        "averages of the clones",
         "● Canary  ○ Replace 0 of 3",
         "╭ Server errors",
         "╭ Response p95",
