@@ -9,9 +9,9 @@ use jiff::Timestamp;
 
 use super::activity::RETURN_TIME;
 use super::{
-    Health, Lock, Member, Milestone, Nonce, Observation, REBOOTING_TAG, ReleaseState, Reservation,
-    Role, SeriesPosition, Stage, Tag, TagValue, Task, Timing, Verb, WorkRecord, WorkResult,
-    elapsed, format_duration, round_estimate, short_list,
+    Lock, Member, Nonce, Observation, REBOOTING_TAG, ReleaseState, Reservation, Role,
+    SeriesPosition, Stage, Tag, TagValue, Task, Verb, WorkRecord, WorkResult, elapsed,
+    format_duration, round_estimate, short_list,
 };
 
 /// The usual durations of an operation's steps, which are used to estimate its remaining time.
@@ -406,12 +406,12 @@ impl Observation {
         })
     }
 
-    /// Counts the droplets that do not serve because of a reboot or a command that goes as planned.
+    /// Counts the droplets that are out of service for a reboot or a command that goes as planned.
     pub(crate) fn count_away_for_work(&self) -> usize {
         let is_in_work = |member: &Member| {
             member.is_rolling() && self.lock().is_some() && !self.is_set_aside(member)
         };
-        self.members.iter().filter(|it| !it.serves() && (it.is_returning || is_in_work(it))).count()
+        self.members.iter().filter(|it| !it.serves() && !it.is_returning && is_in_work(it)).count()
     }
 
     /// Returns the status of a droplet while a task works on it, or while it returns from one.
@@ -466,49 +466,6 @@ impl Observation {
                 && sample_at <= ended_at
                 && record.droplets.contains(&member.droplet.id)
         })
-    }
-
-    /// Returns true if a droplet only fails its health check because it has just returned from
-    /// planned work. That excuse ends when its operation fails, and after `timing.health_known()`.
-    pub(crate) fn is_returning(&self, member: &Member, timing: &Timing) -> bool {
-        if member.health != Health::Unhealthy || !member.is_in_rotation() {
-            return false;
-        }
-        if self.is_base_just_back(member, timing) {
-            return true;
-        }
-        let Some(record) = self.last_work_on(member) else { return false };
-        let failing_since = member.failing_since.unwrap_or(record.at);
-        let is_explained = match record.end {
-            None => self.is_running(record),
-            // Nobody has seen the droplet pass, so its first results can still be bad.
-            Some(end) if record.may_be_unchecked() => {
-                elapsed(end.at, failing_since) <= timing.metrics_step
-            }
-            // This process can learn of a passed check later than the operation did.
-            Some(end) if end.result == WorkResult::Done => failing_since <= end.at,
-            Some(_) => false,
-        };
-
-        let returned_at = match record.task {
-            Task::Attach | Task::Recover | Task::PowerOn => record.at,
-            // No tag has the time of the return, but the first result follows it within a step.
-            Task::Reboot | Task::PowerCycle | Task::Command => {
-                record.at.max(failing_since - timing.metrics_step)
-            }
-            _ => return false,
-        };
-        is_explained && elapsed(returned_at, self.at) <= timing.health_known()
-    }
-
-    /// Returns true for a base droplet that a release has only just put back.
-    fn is_base_just_back(&self, member: &Member, timing: &Timing) -> bool {
-        let (true, Some(record)) = (Some(member.droplet.id) == self.base, self.release_record())
-        else {
-            return false;
-        };
-        self.reached_at(Milestone::BaseReturned, &record)
-            .is_some_and(|at| elapsed(at, self.at) <= timing.health_known())
     }
 }
 

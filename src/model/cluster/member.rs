@@ -27,8 +27,8 @@ pub struct Member {
     /// Since when the health check has failed without a break, or the creation of a droplet that has
     /// never passed it. `None` unless it fails now.
     pub failing_since: Option<Timestamp>,
-    /// True if planned work explains why it fails the health check. That is no problem yet, but the
-    /// droplet does not serve either.
+    /// True if it is back from planned work, and has not passed the health check since. That is no
+    /// problem yet, but the droplet does not count as serving either.
     pub is_returning: bool,
     /// During a release, the droplet that this one replaces, as long as that droplet exists.
     pub replaces: Option<DropletId>,
@@ -93,8 +93,14 @@ impl Member {
         self.stage() == Stage::InService
     }
 
-    /// Returns true if it handles requests: in rotation and not failing the health check.
+    /// Returns true if it handles requests: in rotation, not failing the health check, and not returning.
     pub fn serves(&self) -> bool {
+        self.may_serve() && !self.is_returning
+    }
+
+    /// Like [`Self::serves`], with a returning droplet that has no result yet. It may get requests
+    /// already, so it can only leave if the others are enough.
+    pub(crate) fn may_serve(&self) -> bool {
         self.is_in_rotation() && self.health != Health::Unhealthy
     }
 

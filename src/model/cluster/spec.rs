@@ -211,6 +211,9 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// The load balancer checks a droplet at least this often in each step of the metrics.
+    pub(crate) const CHECKS_PER_STEP: u32 = 8;
+
     /// How many steps a sample can be late: ten minutes by default, and one until the next request.
     pub(crate) const LONGEST_DELAY_STEPS: u32 = 6;
 

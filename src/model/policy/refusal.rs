@@ -137,7 +137,7 @@ pub enum Refusal {
         droplets: String,
         min: usize,
     },
-    /// Like [`Self::NoneToSpare`], but only until a droplet that was just put back gets requests again.
+    /// Like [`Self::NoneToSpare`], but only until a returning droplet has passed its health check.
     NoneToSpareYet {
         droplets: String,
     },
@@ -224,8 +224,8 @@ impl ToAdvice for Refusal {
             }
             Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min).in_shell(),
             Self::NoneToSpareYet { droplets } => advise!(
-                "{droplets} cannot be spared yet, because another droplet has only just returned to the \
-                 load balancer. Try again in a minute"
+                "{droplets} cannot be spared yet, because a droplet that has just returned has yet to \
+                 pass its health check. That takes a few minutes"
             ),
             Self::NoDrainCommand => advise!(
                 "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \

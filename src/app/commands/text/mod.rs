@@ -202,6 +202,9 @@ fn health(member: &Member, mark: Option<&str>) -> Cell {
     if !member.attached {
         return colored("detached", Ink::Warning);
     }
+    if member.is_returning {
+        return plain("checking");
+    }
     if let Some(mark) = mark
         && member.health != Health::Unhealthy
     {

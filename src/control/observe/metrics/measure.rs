@@ -425,7 +425,7 @@ impl Observer {
             member.metrics_fetched_at = self.samples.fetched_at(id);
         }
 
-        let serving = observation.serving().count();
+        let serving = observation.serving_or_returning().count();
         observation.cluster_readings = self.samples.cluster_means(after_scaling, window, serving);
     }
 

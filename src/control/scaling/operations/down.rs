@@ -186,7 +186,7 @@ fn choose<'a>(
         return Err(Refusal::NotRemovable { name: clone.droplet.name.clone(), why });
     }
 
-    if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) {
+    if clone.may_serve() && !observation.can_scale_down(clone.droplet.id, policy.min) {
         return Err(Refusal::AtMinimum { min: policy.min });
     }
     if !options.force

@@ -282,7 +282,8 @@ impl CountedDroplets {
         let is_check_wrong = observation.mass_failure().is_some();
         let mut counted = Self { serving: BTreeSet::new(), coming: BTreeSet::new() };
         for member in &observation.members {
-            if member.serves() || (is_check_wrong && member.is_in_rotation()) {
+            if member.serves() || member.is_returning || (is_check_wrong && member.is_in_rotation())
+            {
                 counted.serving.insert(member.droplet.id);
             } else if member.is_pending() && !observation.is_stuck_addition(member) {
                 counted.coming.insert(member.droplet.id);

@@ -197,6 +197,7 @@ impl<'a> ExpectedCluster<'a> {
         member.droplet.status = DropletStatus::Active;
         member.attached = true;
         member.failing_since = None;
+        member.is_returning = false;
         member.health = health;
 
         if let Some(balancer) = &mut self.observation.load_balancer

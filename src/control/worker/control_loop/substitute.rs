@@ -14,7 +14,7 @@ impl ClusterState {
     pub(crate) fn without_second_substitute(&self, advice: &Advice) -> Advice {
         if let Some((rest, &Remedy::Replace(id))) = advice.split_alternative()
             && let Some(observation) = self.observation()
-            && observation.member(id).is_some_and(|it| it.is_in_rotation() && !it.serves())
+            && observation.member(id).is_some_and(|it| it.is_in_rotation() && !it.may_serve())
             && let Some(expected) = ExpectedCluster::of(self)
         {
             if self.are_others_enough(id, observation) && self.would_remove(id, &expected) {

@@ -350,7 +350,7 @@ impl Driver<'_> {
     }
 
     fn is_serving(&self, id: DropletId) -> bool {
-        self.observation.as_ref().and_then(|it| it.member(id)).is_some_and(Member::serves)
+        self.observation.as_ref().and_then(|it| it.member(id)).is_some_and(Member::may_serve)
     }
 
     async fn remove_new_clone(

@@ -291,7 +291,7 @@ fn find_limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Op
 }
 
 fn serving_ids(observation: &Observation) -> BTreeSet<DropletId> {
-    observation.serving().map(|member| member.droplet.id).collect()
+    observation.serving_or_returning().map(|member| member.droplet.id).collect()
 }
 
 /// Returns how long a series of reboots or commands usually takes, with the waits between its

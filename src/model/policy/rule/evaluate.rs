@@ -31,7 +31,9 @@ struct Measurement {
 }
 
 fn measure_droplets(metric: Metric, observation: &Observation, policy: &Policy) -> Measurement {
-    let sampled: Vec<&Member> = observation.serving().filter(|member| member.is_sampled).collect();
+    // The others have done the work of a returning droplet, so a mean without it would be too high.
+    let sampled: Vec<&Member> =
+        observation.serving_or_returning().filter(|member| member.is_sampled).collect();
     let readings: Vec<Reading> = sampled
         .iter()
         .filter_map(|member| fresh_reading(member, metric, observation.at, policy))
@@ -42,7 +44,7 @@ fn measure_droplets(metric: Metric, observation: &Observation, policy: &Policy) 
     }
 
     // Only sampling causes a margin of error. Failed readings prevent scaling down instead.
-    let serving = observation.serving().count();
+    let serving = observation.serving_or_returning().count();
     let population = if sampled.len() < serving { serving } else { values.len() };
     Measurement {
         mean: Estimate::from_sample(&values, population),

@@ -2,9 +2,7 @@
 //! so it must not depend on any wording.
 
 use super::target::round_up;
-use crate::model::cluster::{
-    Absence, Health, Loss, Member, Observation, Role, ScalingReason, Stage,
-};
+use crate::model::cluster::{Absence, Loss, Member, Observation, Role, ScalingReason, Stage};
 use crate::model::policy::evidence::diagnosis::{Basis, Limit, LoadDiagnosis, TrialStep};
 use crate::model::policy::{Decision, Need, Reason, Rule, ScalingAction};
 
@@ -168,9 +166,7 @@ fn lost_droplets(observation: &Observation) -> Vec<LostDroplet<'_>> {
 
 fn loss(member: &Member) -> Option<Loss> {
     match member.stage() {
-        // After planned work, the health checks are only late.
-        Stage::InService if member.is_returning => Some(Loss::Various),
-        Stage::InService if member.health == Health::Unhealthy => Some(Loss::Failed),
+        Stage::InService if member.fails_check() => Some(Loss::Failed),
         Stage::Off => Some(Loss::Off),
         // A release may have retired the base droplet long ago.
         Stage::Out(Absence::TakenOut) if member.role == Role::Base => None,

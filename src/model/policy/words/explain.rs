@@ -63,7 +63,7 @@ fn list_fitting(mut texts: impl Iterator<Item = String>) -> String {
 fn is_dead_clone(member: &Member) -> bool {
     member.role == Role::Clone
         && member.is_in_rotation()
-        && !member.serves()
+        && member.fails_check()
         && !member.droplet.has_tag(PROTECT_TAG)
 }
 

@@ -84,7 +84,7 @@ impl Rollout<'_> {
         let serving = observation.serving().filter(stays).count();
 
         // A clone that fails its health check gets no requests, so the errors do not include it.
-        let unhealthy = outdated.iter().filter(|clone| !clone.serves()).count();
+        let unhealthy = outdated.iter().filter(|clone| !clone.may_serve()).count();
         let share = observation.trial.as_ref().and_then(|trial| trial.failing_share).unwrap_or(0.0);
         let worth = (share * serving as f64).round();
         let failing = unhealthy + (1..=serving).take_while(|count| *count as f64 <= worth).count();
@@ -107,7 +107,8 @@ impl Rollout<'_> {
         for clone in outdated.iter().take(most) {
             let id = clone.droplet.id;
             let with_this_clone: BTreeSet<_> = leaving.iter().copied().chain([id]).collect();
-            if clone.serves() && !self.observation.can_spare_all(&with_this_clone, self.policy.min)
+            if clone.may_serve()
+                && !self.observation.can_spare_all(&with_this_clone, self.policy.min)
             {
                 break;
             }

@@ -6,9 +6,12 @@
 //! 2. Every step obeys the present minimum.
 //! 3. A stopped series takes no further droplet out, and adds no clone.
 //! 4. The advice reaches every droplet that is left, and each droplet is put back.
+//!
+//! `one_count` has days and laws of its own, about a droplet that returns to the load balancer.
 
 mod day;
 mod droplets;
+mod one_count;
 mod run;
 
 use self::day::Day;

@@ -205,7 +205,7 @@ async fn a_series_that_only_lacks_a_returning_droplet_advises_to_wait() {
 
     let next = RollingTask { droplets: vec![ids[1]], run: Arc::new(|_| ready(true).boxed()) };
     let refused = bench.run(Change::Roll(next.clone())).await.outcome.unwrap();
-    assert!(refused.text().plain().ends_with("Try again in a minute"), "{refused:?}");
+    assert!(refused.text().plain().ends_with("That takes a few minutes"), "{refused:?}");
     sleep(MINUTE).await;
     assert!(bench.run(Change::Roll(next)).await.outcome.unwrap().is_done());
 }
