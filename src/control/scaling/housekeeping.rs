@@ -86,6 +86,7 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     tags.extend(expired_heartbeats(observation, prefix));
     tags.extend(abandoned_last_checks(observation));
     tags.extend(ended_confirmations(observation));
+    tags.extend(abandoned_fill_tags(observation, prefix));
     tags
 }
 
@@ -146,6 +147,16 @@ fn ended_confirmations(observation: &Observation) -> Vec<String> {
     tags.filter(|tag| OperationTag::parse_unconfirmed(tag).is_some()).cloned().collect()
 }
 
+/// Returns the tags that a killed rehearsal has left on its clone, which may have no room for others.
+fn abandoned_fill_tags(observation: &Observation, prefix: &str) -> Vec<String> {
+    let is_abandoned = |text: &&String| {
+        let value = Tag::of(prefix, text).map(|tag| tag.value);
+        matches!(value, Some(TagValue::Fill(fill)) if fill.until <= observation.at)
+    };
+    let tags = observation.members.iter().flat_map(|member| &member.droplet.tags);
+    tags.filter(is_abandoned).cloned().collect()
+}
+
 /// Returns true if a cooldown tag is no longer needed, either for the cooldown or to keep samples
 /// from before the scaling out of the averages.
 fn is_cooldown_tag_expired(
@@ -184,10 +195,13 @@ pub fn unused_tags(
     let mut unused = Vec::new();
     for summary in all {
         let Some(tag) = Tag::of(prefix, &summary.name) else { continue };
-        // Last-check and reservation tags can go even if a droplet has them, because a droplet that
-        // has left the cluster can still have one.
+        // Last-check, reservation and fill tags can go even if a droplet has them, because a droplet
+        // that has left the cluster can still have one.
         let is_free = summary.droplets == 0
-            || matches!(tag.value, TagValue::LastCheck(_) | TagValue::Reservation(_));
+            || matches!(
+                tag.value,
+                TagValue::LastCheck(_) | TagValue::Reservation(_) | TagValue::Fill(_)
+            );
         if is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value, now, longest)
         {
             unused.push(summary.name.clone());
@@ -207,6 +221,9 @@ fn is_over(value: &TagValue<'_>, now: Timestamp, longest: Duration) -> bool {
         && cooldown_tag.is_in_future(now)
     {
         return true;
+    }
+    if let TagValue::Fill(fill) = value {
+        return fill.until <= now;
     }
     match value.time() {
         Some(TagTime::Written(at) | TagTime::Until(at)) => elapsed(at, now) > longest,

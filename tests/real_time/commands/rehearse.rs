@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use dropscale::config::parse_str;
-use dropscale::simulator::{ApiError, ApiFault, Scenario};
+use dropscale::simulator::{ApiError, ApiFault, Call, LastingFault, Scenario};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -72,7 +72,9 @@ fn assert_restored(api: &Api, context: &str) {
     let tags: Vec<String> =
         api.world.with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect());
     let is_left = |tag: &&String| {
-        ["claim", "pending", "adding", "draining"].iter().any(|kind| tag.contains(kind))
+        ["claim", "pending", "adding", "draining", "rehearsal"]
+            .iter()
+            .any(|kind| tag.contains(kind))
     };
     assert_eq!(tags.iter().filter(is_left).collect::<Vec<_>>(), Vec::<&String>::new(), "{context}");
 }
@@ -125,6 +127,8 @@ fn a_clone_is_added_and_removed_and_each_step_is_measured() {
     assert_eq!(names, expected);
     let seconds = |name: &str| steps.iter().find(|(step, _)| step == name).unwrap().1;
     assert!(seconds("restore") >= 1.0 && seconds("droplet_readable") >= 0.5, "{steps:?}");
+    assert_eq!(report["tags"], json!({ "needed": 12, "reached": 12 }));
+    assert_eq!(report["refused_writes"], json!([]));
     assert_anonymous(&out, &api, &ids);
     assert_restored(&api, &err);
 }
@@ -238,7 +242,11 @@ fn only_the_new_clone_is_removed_even_if_that_fails_at_first() {
         });
     });
     let (code, out, err) = rehearse(&api, "2s", &["--yes"]);
-    assert_eq!((code, report(&out).0["success"].as_bool()), (0, Some(true)), "{out} {err}");
+    let (report, _) = report(&out);
+    assert_eq!((code, report["success"].as_bool()), (0, Some(true)), "{out} {err}");
+    let refusal =
+        json!({ "write": "DELETE /v2/droplets/ID", "status": 400, "result": "accepted_later" });
+    assert_eq!(report["refused_writes"], json!([refusal]));
     assert_restored(&api, &err);
 }
 
@@ -268,6 +276,200 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
         .unwrap();
     assert!(removal.status.success(), "{}", String::from_utf8_lossy(&removal.stdout));
     assert_eq!(api.droplets(), ["base", "web001"]);
+}
+
+/// Runs another command with a configuration. Returns the exit code and all output.
+fn run(api: &Api, config: &str, command: &[&str]) -> (i32, String) {
+    let home = tempfile::tempdir().unwrap();
+    let arguments = [command, &["--config", config]].concat();
+    let output = program(home.path(), &api.url, &arguments).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (output.status.code().unwrap(), text)
+}
+
+fn account_with_tag_limit(limit: usize) -> Api {
+    let api = Api::new(1, 0.25);
+    api.world.with(|world| world.start_lasting_fault(LastingFault::TagLimit(limit)));
+    api
+}
+
+fn refuse(api: &Api, is_refused: fn(&Call) -> bool, fault: ApiFault) {
+    api.world.with(|world| {
+        world.inject(move |call| if is_refused(call) { fault.clone() } else { ApiFault::None });
+    });
+}
+
+fn is_filling(call: &Call) -> bool {
+    call.method == "POST" && call.path.starts_with("/v2/tags/dropscale-rehearsal-fill")
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn if_the_rehearsal_succeeds_so_do_the_next_up_and_down() {
+    let check = |limit: usize, user_tags: usize, is_enough: bool| {
+        let (api, home) = (account_with_tag_limit(limit), tempfile::tempdir().unwrap());
+        for number in 0..user_tags {
+            api.tag("base", &format!("own-{number}"));
+        }
+        let config = config(home.path(), "5m");
+
+        let (code, out, err) = rehearse_with(&api, &config, &["--yes"]);
+        let (report, _) = report(&out);
+        let expected = (i32::from(!is_enough), &json!(is_enough));
+        assert_eq!((code, &report["success"]), expected, "{limit}: {out} {err}");
+        assert_eq!(report["tags"], json!({ "needed": 12 + user_tags, "reached": limit }));
+        assert_restored(&api, &err);
+
+        if is_enough {
+            for command in ["up", "down"] {
+                let (code, text) = run(&api, &config, &[command, "--yes"]);
+                assert_eq!(code, 0, "{limit}, {command}: {text}");
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        for (limit, user_tags, is_enough) in
+            [(6, 0, false), (11, 0, false), (12, 0, true), (12, 6, false), (18, 6, true)]
+        {
+            scope.spawn(move || check(limit, user_tags, is_enough));
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_limit_on_tags_is_reported_without_names_and_the_tags_go_before_the_removal() {
+    let (api, folder) = (account_with_tag_limit(6), tempfile::tempdir().unwrap());
+    let path = folder.path().join("report.json");
+    let flags = ["--yes", "--output", "text", "--report", path.to_str().unwrap()];
+    let (code, out, err) = rehearse(&api, "5m", &flags);
+    assert!(code == 1 && err.contains("A droplet can only have 6 tags"), "{out} {err}");
+    assert!(out.contains("6 of the 12 tags") && out.contains("stays refused"), "{out}");
+
+    let text = std::fs::read_to_string(path).unwrap();
+    let report: Value = serde_json::from_str(&text).unwrap();
+    let failed = with_result(&report, "fails");
+    assert!(failed.contains(&"rehearsal_tags") && failed.contains(&"rehearsal_writes"), "{text}");
+    let refused = &seen(&report, "rehearsal_writes")["stays_refused"];
+    assert_eq!(refused, &json!({ "POST /v2/tags/NAME/resources": 422 }));
+    for published in [&out, &text] {
+        assert_anonymous(published, &api, &[api.id("base")]);
+        assert!(!published.contains("can only have"), "{published}");
+    }
+
+    let requests = api.requests();
+    let last_fill = requests.iter().rposition(|request| request.contains("rehearsal-fill"));
+    let first_draining = requests.iter().position(|request| request.contains("draining"));
+    assert!(last_fill.unwrap() < first_draining.unwrap());
+    assert_restored(&api, &err);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_write_that_stays_refused_fails_the_rehearsal_unless_it_is_optional() {
+    let check = |is_refused: fn(&Call) -> bool,
+                 error: ApiError,
+                 expected_code: i32,
+                 result: &str| {
+        let api = Api::new(1, 0.25);
+        refuse(&api, is_refused, ApiFault::Error(error));
+        let (code, out, err) = rehearse(&api, "5m", &["--yes"]);
+        let (report, _) = report(&out);
+        assert_eq!((code, &report["success"]), (expected_code, &json!(code == 0)), "{out} {err}");
+        assert_eq!(report["refused_writes"][0]["result"], result, "{out}");
+        assert_eq!(api.droplets(), ["base", "web001"]);
+    };
+    let is_project: fn(&Call) -> bool = |call| call.path.starts_with("/v2/projects");
+    // The removal itself does without the deletion of its draining tag.
+    let is_clean_up: fn(&Call) -> bool =
+        |call| call.method == "DELETE" && call.path.contains("dropscale:draining");
+    std::thread::scope(|scope| {
+        scope.spawn(|| check(is_project, ApiError::missing_scope(), 0, "optional"));
+        scope.spawn(|| check(is_clean_up, ApiError::unprocessable("no"), 1, "stays_refused"));
+        scope.spawn(|| check(is_filling, ApiError::missing_scope(), 4, "stays_refused"));
+    });
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn tags_that_are_accepted_but_never_shown_fail_the_rehearsal() {
+    let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
+    let proxy = crate::rewritten_api::rewritten(&api, |_, body| {
+        if let Some(tags) = body.pointer_mut("/droplet/tags").and_then(Value::as_array_mut) {
+            tags.retain(|tag| !tag.to_string().contains("rehearsal"));
+        }
+    });
+    let config = config(home.path(), "5m");
+    std::fs::write(
+        &config,
+        std::fs::read_to_string(&config).unwrap()
+            + "attach = '3s'
+",
+    )
+    .unwrap();
+
+    let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
+    let output = program(home.path(), &proxy.address, &arguments).output().unwrap();
+    let err = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && err.contains("did not show"), "{err}");
+    assert_restored(&api, &err);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_clean_up_deletes_the_tags_of_a_killed_run_but_not_of_a_running_one() {
+    let (api, clock) = Api::with_late_clock(&scenario(1, 0.25));
+    api.world.with(|world| world.start_lasting_fault(LastingFault::TagLimit(8)));
+    // The tag that exceeds the limit is created, but its request for the clone gets no response.
+    let is_last: fn(&Call) -> bool = |call| is_filling(call) && call.path.ends_with(":5/resources");
+    refuse(&api, is_last, ApiFault::Hangs);
+    let home = tempfile::tempdir().unwrap();
+    let config = config(home.path(), "5m");
+    let fill_tags = || {
+        let is_fill = |(tag, _): &&(&str, usize)| tag.starts_with("dropscale-rehearsal");
+        api.world.with(|world| world.tags().iter().filter(is_fill).count())
+    };
+
+    let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
+    let mut command = program(home.path(), &api.url, &arguments);
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    poll::until("full clone", || fill_tags() == 6);
+    assert_eq!(api.tags("web002", "").len(), 8);
+    run(&api, &config, &["doctor", "--fix", "--yes"]);
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(fill_tags(), 6);
+
+    clock.skip(SKIPPED_TIME);
+    let (code, text) = run(&api, &config, &["down", "web002", "--yes"]);
+    assert_eq!(code, 0, "{text}");
+    assert_restored(&api, &text);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn it_says_whether_errors_rose_during_the_removal() {
+    let check = |load: f64, fails_requests: bool, expected: &str| {
+        let (api, home) = (Api::new(1, load), tempfile::tempdir().unwrap());
+        let config = config(home.path(), "5m");
+        let text = std::fs::read_to_string(&config).unwrap().replace("drain = 0", "drain = '3s'");
+        std::fs::write(&config, text).unwrap();
+
+        let (code, out, err) = std::thread::scope(|scope| {
+            let rehearsal = scope.spawn(|| rehearse_with(&api, &config, &["--yes"]));
+            let is_detach = |request: &String| request.starts_with("DELETE /v2/load_balancers");
+            poll::until("removal", || api.requests().iter().any(is_detach));
+            api.world.with(|world| world.stall_database(fails_requests));
+            rehearsal.join().unwrap()
+        });
+        assert_eq!((code, &report(&out).0["removal_errors"]), (0, &json!(expected)), "{out} {err}");
+        assert_eq!(err.contains("warning: server errors rose"), fails_requests, "{err}");
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| check(0.4, false, "not_risen"));
+        scope.spawn(|| check(0.4, true, "risen"));
+        scope.spawn(|| check(0.021, false, "too_few_requests"));
+    });
 }
 
 /// Rehearses with `--report`, and returns that file.

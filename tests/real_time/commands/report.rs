@@ -70,6 +70,7 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
         "gpu",
         "late_",
         "new_",
+        "rehearsal_",
         "invoice",
         "pool_history",
         "actions",

@@ -4,13 +4,14 @@
 //! A report can only hold numbers and `&'static str`, so no text of a response can get into it: not
 //! even a field name, unless it is listed here. `survey` sends the requests. `fields`, `lists`,
 //! `metrics` and `insights` check the responses, and `lateness` measures how long reads take to
-//! show a write during a rehearsal.
+//! show a write during a rehearsal. `rehearsal` has its other results.
 
 mod fields;
 mod insights;
 mod lateness;
 mod lists;
 mod metrics;
+mod rehearsal;
 mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use lateness::LagMeter;
 use serde::Serialize;
 
-use super::rehearse::Durations;
+use super::rehearse::{Durations, Findings};
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use survey::Survey;
@@ -124,6 +125,7 @@ impl ApiReport {
         assumptions.extend(insights);
         // Until a rehearsal is added, its assumptions are listed as not seen.
         assumptions.extend(LagMeter::default().check(&Durations::new()));
+        assumptions.extend(rehearsal::check(&Findings::default()));
 
         Ok(Self {
             dropscale_report: env!("CARGO_PKG_VERSION"),
@@ -134,8 +136,15 @@ impl ApiReport {
         })
     }
 
-    pub fn add_rehearsal(&mut self, meter: &LagMeter, durations: &Durations) {
-        let measured = meter.check(durations);
+    pub fn add_lateness(&mut self, meter: &LagMeter, durations: &Durations) {
+        self.replace(meter.check(durations));
+    }
+
+    pub fn add_findings(&mut self, findings: &Findings) {
+        self.replace(rehearsal::check(findings).into());
+    }
+
+    fn replace(&mut self, measured: Vec<Assumption>) {
         self.assumptions.retain(|known| measured.iter().all(|new| new.id != known.id));
         self.assumptions.extend(measured);
     }

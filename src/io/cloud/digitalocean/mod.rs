@@ -44,4 +44,4 @@ pub use retry::RetryPolicy;
 pub(crate) use scopes::ScopeCheck;
 pub(crate) use series_names::ConnectionKind;
 pub(crate) use write::Write;
-pub(crate) use write_log::{Purchase, PurchaseKind, RefusedWrite, WriteLog};
+pub(crate) use write_log::{PastRefusal, Purchase, PurchaseKind, RefusedWrite, WriteLog};

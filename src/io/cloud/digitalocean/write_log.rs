@@ -42,6 +42,15 @@ impl RefusedWrite {
     }
 }
 
+/// A write that DigitalOcean has refused at any time, for whatever reason but being busy.
+#[derive(Debug, Clone)]
+pub(crate) struct PastRefusal {
+    pub write: Write,
+    pub error: CloudError,
+    /// Whether the account has since become as the write wanted it.
+    pub is_overcome: bool,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PurchaseKind {
     Droplet,
@@ -64,6 +73,8 @@ pub(crate) struct Purchase {
 pub(crate) struct WriteLog {
     /// Oldest first.
     pub refused: Vec<RefusedWrite>,
+    /// Unlike `refused`, this keeps what was accepted later, and has refusals for a missing scope.
+    pub past_refusals: Vec<PastRefusal>,
     pub purchases: Vec<Purchase>,
 }
 
@@ -83,6 +94,7 @@ impl WriteLog {
     ) {
         use CloudErrorKind::{AccountLimit, NotFound, Rejected, SizeUnavailable};
         let Some(write) = Write::of(request) else { return };
+        self.add_past_refusal(&write, request, error);
         match error.kind {
             _ if error.may_have_succeeded() => self.add_purchase(&write, None),
             NotFound if matches!(write, Write::DeleteDroplet { .. }) => self.note_done(&write),
@@ -100,6 +112,9 @@ impl WriteLog {
     /// Notes that the account is as a write wanted it, so that its refusals no longer matter.
     pub(super) fn note_done(&mut self, write: &Write) {
         self.refused.retain(|refused| refused.write != *write);
+        for refusal in self.past_refusals.iter_mut().filter(|refusal| refusal.write == *write) {
+            refusal.is_overcome = true;
+        }
 
         let Write::DeleteDroplet { droplet } = write else { return };
         self.purchases.retain(|purchase| purchase.id.as_ref() != Some(droplet));
@@ -108,6 +123,17 @@ impl WriteLog {
                 refused.is_droplet_deleted = true;
             }
         }
+    }
+
+    fn add_past_refusal(&mut self, write: &Write, request: &ApiRequest, error: &CloudError) {
+        let is_gone_already = error.is_not_found() && request.method == reqwest::Method::DELETE;
+        if error.is_transient() || is_gone_already {
+            return;
+        }
+        self.past_refusals.retain(|earlier| earlier.write != *write);
+        let refusal =
+            PastRefusal { write: write.clone(), error: error.clone(), is_overcome: false };
+        push_bounded(&mut self.past_refusals, refusal);
     }
 
     fn add_refusal(&mut self, refusal: RefusedWrite) {

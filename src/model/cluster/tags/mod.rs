@@ -26,6 +26,7 @@ pub(super) mod lost;
 pub(super) mod milestone;
 pub(super) mod operation;
 pub(super) mod preparation;
+pub(super) mod rehearsal;
 pub(super) mod reservation;
 pub(super) mod scaling_reason;
 pub(super) mod scalings;

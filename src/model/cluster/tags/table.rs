@@ -9,6 +9,7 @@ use super::kind::{Remover, Sign, TagKind, TagScope, TagTarget};
 use super::learned::{LearnedLimit, LimitReset};
 use super::milestone::Milestone;
 use super::preparation;
+use super::rehearsal::{self, FillTag};
 use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
@@ -317,6 +318,17 @@ const OPERATIONS: &[TagKind] = &[
         meaning: "`doctor --rehearse --report` measures how soon it appears",
         end: "with that run, or the next one",
         removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: rehearsal::START,
+        scope: TagScope::Prefix,
+        fields: "<until>:<number>",
+        read: |fields| FillTag::from_fields(fields).map(TagValue::Fill),
+        target: TagTarget::Clone,
+        meaning: "`doctor --rehearse` tests how many tags a droplet can have",
+        end: "with that test, or at `<until>`",
+        removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },
     TagKind {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
+use super::rehearsal::FillTag;
 use super::table::{EXTENDING, SECTIONS};
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, CooldownTag, DetachRecord, DropletId, FailureRecord,
@@ -52,6 +53,7 @@ pub(crate) enum TagValue<'a> {
     Finishing(OperationTag),
     LastCheck(OperationTag),
     Leaving,
+    Fill(FillTag),
     /// How long `clone.prepare` takes.
     Preparation(Duration),
     Pause(Pause),
@@ -163,6 +165,7 @@ impl TagValue<'_> {
             | Self::Unconfirmed(OperationTag { at: until, .. })
             | Self::Reservation(Reservation { until, .. })
             | Self::Waiting(LockRequest { until, .. })
+            | Self::Fill(FillTag { until, .. })
             | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })

@@ -1,6 +1,15 @@
 //! Measures how long an account takes for what dropscale can only assume, while a clone is added
 //! and removed again, and compares that with the configured timeouts. Nothing here has names,
 //! addresses or ids, so that people can publish it.
+//!
+//! A rehearsal that succeeds promises that the next `up` and `down` do too. So it also tests what
+//! one addition and removal would not show: `tag_room` whether a droplet can have enough tags,
+//! `refusals` whether a write was refused that the operations did without, and `removal` whether
+//! visitors noticed the removal.
+
+mod refusals;
+mod removal;
+mod tag_room;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,6 +18,9 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+pub use self::refusals::{RefusalEnd, RefusalSummary};
+pub use self::removal::{RemovalErrors, read_removal_errors};
+pub use self::tag_room::{TagFill, TagRoom};
 use crate::control::scaling::{Phase, PhaseState};
 use crate::io::cloud::{Cloud, DropletAction};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Lock, Nonce, Timing, elapsed};
@@ -80,6 +92,33 @@ impl Step {
             | Phase::Command
             | Phase::Cleanup => None,
         }
+    }
+}
+
+/// What a rehearsal has found out besides its durations. `None` means that it did not get that far.
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub tag_room: Option<TagRoom>,
+    pub removal_errors: Option<RemovalErrors>,
+    /// Each write that DigitalOcean has refused.
+    pub refusals: Vec<RefusalSummary>,
+    /// Whether a clone was added and removed, so that every kind of write was tried.
+    pub is_complete: bool,
+}
+
+impl Findings {
+    /// Returns the first necessary write that stays refused.
+    pub fn lasting_refusal(&self) -> Option<&RefusalSummary> {
+        self.refusals.iter().find(|refusal| refusal.end == RefusalEnd::Lasting)
+    }
+
+    pub fn lacking_room(&self) -> Option<&TagRoom> {
+        self.tag_room.as_ref().filter(|room| !room.is_enough())
+    }
+
+    /// Returns true if a later operation may fail, even if those of the rehearsal have succeeded.
+    pub fn has_obstacle(&self) -> bool {
+        self.lasting_refusal().is_some() || self.lacking_room().is_some()
     }
 }
 

@@ -1,28 +1,30 @@
-//! `doctor --rehearse`: adds a clone and removes it again, to measure how long that takes in this
-//! account. Standard output only gets the report, which people can publish: it has no names,
-//! addresses or ids, and no text from the API.
+//! `doctor --rehearse`: adds a clone and removes it again, to test that this works in this account,
+//! and to measure how long it takes. Standard output only gets the `result`.
+
+mod result;
 
 use std::cell::RefCell;
 use std::fmt::Write;
 use std::future::pending;
 use std::time::Duration;
 
-use serde_json::{Value, json};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
+use self::result::RehearsalReport;
 use super::DoctorArgs;
 use crate::app::commands::consent::Consent;
 use crate::app::commands::operator::{CreatedClone, Operator};
 use crate::app::commands::scaling::scale::{CONFIRMED, Preview, is_done};
 use crate::app::commands::steps;
-use crate::app::commands::text::{TextTable, plain};
 use crate::app::program::Stream;
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::doctor::rehearse::{
-    Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag,
+    Durations, Findings, RefusalSummary, RemovalErrors, TagFill, TagRoom, measure_droplet,
+    measure_phases, measure_tag, read_removal_errors,
 };
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
@@ -31,8 +33,8 @@ use crate::control::scaling::{
     ServerErrors, removal_requests,
 };
 use crate::control::worker::{Driver, Evaluation};
-use crate::io::cloud::{Cloud, DropletAction};
-use crate::model::cluster::{DropletId, Message, advise, format_duration, round_estimate};
+use crate::io::cloud::{ApiRequest, Cloud, DropletAction};
+use crate::model::cluster::{DropletId, Message, advise, round_estimate};
 use crate::util::advice;
 
 /// For how many refreshes a new clone that was never seen may still appear.
@@ -43,8 +45,11 @@ type Created = watch::Receiver<Option<CreatedClone>>;
 
 const REMOVE: &str = "Remove";
 
-const HEALTH_IS_LATE: &str = "`health` needs less time than the first healthy result took, because \
-                              dropscale adds two samples to that timeout for late results.\n";
+/// How long an interrupted rehearsal tries to delete its tags.
+const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+const ERRORS_ROSE: &str = "server errors rose while the clone was removed, so the load balancer may \
+                           have cut off its requests. If some take long, raise `timing.drain`";
 
 /// What was done to the clone.
 struct Rehearsal {
@@ -59,22 +64,11 @@ struct Rehearsal {
     failure_code: Exit,
 }
 
-struct RehearsalReport {
-    is_done: bool,
-    is_clone_suspected: bool,
-    server_errors: ServerErrors,
-    failed_in: Option<Phase>,
-    /// The smallest disk that the snapshot fits on: a large one takes longer to restore.
-    snapshot_gib: u64,
-    durations: Durations,
-    timeouts: Vec<Timeout>,
-}
-
 /// Shows the price, asks for confirmation, and rehearses. For a report on the API, it also measures
 /// how late reads are.
 pub async fn run(
     args: &DoctorArgs,
-    api_report: Option<&mut ApiReport>,
+    mut api_report: Option<&mut ApiReport>,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -96,12 +90,20 @@ pub async fn run(
     let meter = if api_report.is_some() { Some(LagMeter::default()) } else { None };
     // The measurements never end by themselves. They run for as long as the rehearsal does.
     let read_lag = measure_read_lag(meter.as_ref(), &evaluation, session);
+    let mut findings = Findings::default();
+    let work =
+        rehearse(&mut operator, &evaluation, meter.as_ref(), &mut findings, session, console);
     let result = tokio::select! {
         biased;
-        result = rehearse(&mut operator, &evaluation, meter.as_ref(), session, console) => result,
+        result = Box::pin(work) => result,
         never = read_lag => match never {},
         never = measure(created.clone(), &evaluation, session, &measured) => match never {},
     };
+    let refusals = session.client.write_log().past_refusals.into_iter();
+    findings.refusals = refusals.map(RefusalSummary::from).collect();
+    if let Some(api_report) = &mut api_report {
+        api_report.add_findings(&findings);
+    }
     let rehearsal = result.map_err(|failure| add_remains(failure, &created))?;
 
     let mut durations =
@@ -113,34 +115,65 @@ pub async fn run(
         && let Some(api_report) = api_report
         && let Some(meter) = &meter
     {
-        api_report.add_rehearsal(meter, &durations);
+        api_report.add_lateness(meter, &durations);
     }
 
-    let report = RehearsalReport::new(&rehearsal, durations, &evaluation, session);
+    let report = RehearsalReport::new(&rehearsal, &findings, durations, &evaluation, session);
     console.show(|| report.document(), || report.text(console.style))?;
-    Ok(conclude(&rehearsal, &created, session, console))
+    Ok(conclude(&rehearsal, &findings, &created, session, console))
 }
 
 /// Returns the exit code. A failure is printed as text, because a second document must not follow
 /// the report.
-fn conclude(rehearsal: &Rehearsal, created: &Created, session: &Session, console: Console) -> Exit {
-    if let Some(suspicion) = &rehearsal.suspicion {
-        console.error(&format!(
-            "error: {}",
-            safe(&session.command_flags.complete(suspicion), console.style)
-        ));
-    }
-    let Some(failed) = rehearsal.failed_operation() else {
-        return if rehearsal.suspicion.is_some() { Exit::Failed } else { Exit::Done };
-    };
-    let mut failure = Failure::new(rehearsal.failure_code, failed.result());
-    if !rehearsal.is_removed {
-        failure = add_remains(failure, created);
+fn conclude(
+    rehearsal: &Rehearsal,
+    findings: &Findings,
+    created: &Created,
+    session: &Session,
+    console: Console,
+) -> Exit {
+    if findings.removal_errors == Some(RemovalErrors::Risen) {
+        console.warn(ERRORS_ROSE);
     }
 
-    let text = failure.message.unwrap_or_default();
-    console.error(&format!("error: {}", session.command_flags.complete(&text)));
-    failure.exit
+    let mut failures = Vec::new();
+    if let Some(suspicion) = &rehearsal.suspicion {
+        failures.push(Failure::new(Exit::Failed, suspicion.clone()));
+    }
+    if let Some(room) = findings.lacking_room() {
+        failures.push(lack_of_room(room));
+    }
+    if let Some(failed) = rehearsal.failed_operation() {
+        let failure = Failure::new(rehearsal.failure_code, failed.result());
+        failures.push(if rehearsal.is_removed { failure } else { add_remains(failure, created) });
+    }
+    // Any other failure already names the refusal that has caused it.
+    if failures.is_empty()
+        && let Some(refusal) = findings.lasting_refusal()
+    {
+        failures.push(refusal.error.clone().into());
+    }
+
+    let mut exit = Exit::Done;
+    for failure in failures {
+        let text = session.command_flags.complete(&failure.message.unwrap_or_default());
+        console.error(&format!("error: {}", safe(&text, console.style)));
+        exit = failure.exit;
+    }
+    exit
+}
+
+fn lack_of_room(room: &TagRoom) -> Failure {
+    let TagRoom { needed, reached, error } = room;
+    let problem =
+        format!("the base droplet may need {needed} tags, but the clone only got {reached}");
+    let Some(error) = error else {
+        let why = "DigitalOcean accepted the others, but did not show them. If that only takes \
+                   longer, raise `timing.attach`";
+        return Failure::new(Exit::Failed, format!("{problem}. {why}"));
+    };
+    let exit = if error.is_unauthorized() { Exit::Unauthorized } else { Exit::Failed };
+    Failure::new(exit, format!("{problem}. {}", error.explain()))
 }
 
 /// Describes the rehearsal, or refuses like `up`.
@@ -158,6 +191,8 @@ fn preview(
     if observation.counts_responses() {
         plan.add_reservation();
     }
+    plan.requests.extend(ApiRequest::add_tag("<rehearsal>", "<clone>"));
+    plan.requests.push(ApiRequest::delete_tag("<rehearsal>"));
     if let Ok(intake) = observation.require_intake(spec) {
         plan.requests.extend(removal_requests("<clone>", intake));
     }
@@ -186,6 +221,7 @@ async fn rehearse(
     operator: &mut Operator<'_>,
     evaluation: &Evaluation,
     meter: Option<&LagMeter>,
+    findings: &mut Findings,
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
@@ -209,12 +245,17 @@ async fn rehearse(
     };
     let was_added = is_done(&added);
     // A clone that fails requests must not stay for a measurement.
-    let meter = if was_added && suspicion.is_none() { meter } else { None };
+    let is_sound = was_added && suspicion.is_none();
+    let meter = meter.filter(|_| is_sound);
 
     if let Some(meter) = meter {
         let _measuring = console.working_on("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
+    }
+    if is_sound {
+        let _testing = console.working_on("Testing how many tags a droplet can have", None);
+        findings.tag_room = test_tag_room(operator, id, evaluation, session).await;
     }
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
@@ -223,6 +264,7 @@ async fn rehearse(
     let has_begun_deletion = phases(&added).any(|phase| phase.phase == Phase::Delete);
     let was_seen = was_added || has_begun_deletion;
     let mut operations = vec![added];
+    let removal_started_at = session.cloud.clock().now();
     if !operator.signals.was_received {
         console.board(|board| {
             board.begin(REMOVE, "the same clone".to_owned(), expected(Kind::Down));
@@ -241,7 +283,16 @@ async fn rehearse(
     let is_removed = is_missing && (was_seen || has_run_removal);
 
     console.close_board(if is_removed { StepEnd::Done } else { StepEnd::Failed });
+    findings.is_complete = was_added && is_removed;
 
+    if is_sound && is_removed && has_responses {
+        let _waiting = console.activity("Waiting for the responses during the removal", None);
+        let removal = removal_started_at..session.cloud.clock().now();
+        let observer = session.observer();
+        let timing = &session.spec().timing;
+        let read = read_removal_errors(&observer, &evaluation.observation, removal, timing);
+        findings.removal_errors = unless_interrupted(operator, read).await;
+    }
     if let Some(meter) = meter {
         let _measuring = console.activity("Measuring how stale reads can be", None);
         unless_interrupted(operator, meter.finish()).await;
@@ -264,6 +315,24 @@ async fn test_clone(operator: &mut Operator<'_>, addition: &OperationState) -> O
     operator.drive(None, "interrupted", test).await.err()?.message
 }
 
+/// Fills the clone with tags, and deletes them again, because its removal needs room for its own.
+/// Returns `None` after a signal.
+async fn test_tag_room(
+    operator: &mut Operator<'_>,
+    id: DropletId,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Option<TagRoom> {
+    let base = evaluation.observation.base_member().map(|base| &base.droplet);
+    let mut fill = TagFill::new(&session.cloud, session.spec(), id);
+    let room = unless_interrupted(operator, fill.measure(base)).await;
+
+    if unless_interrupted(operator, fill.delete_tags()).await.is_none() {
+        let _ = timeout(CLEAN_UP_TIMEOUT, fill.delete_tags()).await;
+    }
+    room
+}
+
 /// Removes the clone. One that was never seen gets some time to appear.
 async fn remove_clone(
     operator: &mut Operator<'_>,
@@ -277,12 +346,16 @@ async fn remove_clone(
     operator.pursue(&goal, None, "exited before the clone was removed").await
 }
 
-async fn unless_interrupted(operator: &mut Operator<'_>, work: impl Future<Output = ()>) {
-    if !operator.signals.was_received {
-        tokio::select! {
-            () = work => {}
-            () = operator.signals.receive() => {}
-        }
+async fn unless_interrupted<T>(
+    operator: &mut Operator<'_>,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    if operator.signals.was_received {
+        return None;
+    }
+    tokio::select! {
+        result = Box::pin(work) => Some(result),
+        () = operator.signals.receive() => None,
     }
 }
 
@@ -367,117 +440,4 @@ impl Rehearsal {
     fn has_added_clone(&self) -> bool {
         self.operations.first().is_some_and(is_done)
     }
-}
-
-impl RehearsalReport {
-    fn new(
-        rehearsal: &Rehearsal,
-        durations: Durations,
-        evaluation: &Evaluation,
-        session: &Session,
-    ) -> Self {
-        let failed = rehearsal.failed_operation();
-        let failed_in = match failed {
-            Some(operation) if !is_done(operation) => last_phase(operation),
-            _ => None,
-        };
-        let snapshot = evaluation.observation.snapshot.as_ref();
-        Self {
-            is_done: failed.is_none(),
-            is_clone_suspected: rehearsal.suspicion.is_some(),
-            server_errors: rehearsal.server_errors.clone(),
-            failed_in,
-            snapshot_gib: snapshot.map_or(0, |snapshot| snapshot.min_disk_gib),
-            timeouts: compare(&durations, &session.spec().timing),
-            durations,
-        }
-    }
-
-    fn document(&self) -> Value {
-        let steps: Vec<Value> = self
-            .durations
-            .iter()
-            .map(|(step, duration)| json!({ "step": step, "seconds": seconds(*duration) }))
-            .collect();
-        json!({
-            "success": self.is_done && !self.is_clone_suspected,
-            "server_errors": self.server_errors.word(),
-            "version": env!("CARGO_PKG_VERSION"),
-            "failed_in": self.failed_in,
-            "snapshot_gib": self.snapshot_gib,
-            "steps": steps,
-            "timeouts": self.timeouts.iter().map(timeout_document).collect::<Vec<_>>(),
-        })
-    }
-
-    fn text(&self, style: Style) -> String {
-        let version = env!("CARGO_PKG_VERSION");
-        let result = if self.is_done && self.is_clone_suspected {
-            "added a clone and removed it again, but new clones may not work".to_owned()
-        } else if self.is_done {
-            "added a clone and removed it again".to_owned()
-        } else if let Some(phase) = self.failed_in {
-            format!("failed to add a clone and remove it again ({})", phase.describe())
-        } else {
-            "failed to add a clone and remove it again".to_owned()
-        };
-        // The remark itself can quote the API.
-        let errors =
-            if self.server_errors.remark().is_some() { " Server errors are unknown." } else { "" };
-        let headline = format!(
-            "dropscale {version} {result}.{errors} The snapshot needs a disk of {} GiB.\n",
-            self.snapshot_gib
-        );
-
-        [headline, self.tables(style), self.proposals()].join("\n")
-    }
-
-    fn proposals(&self) -> String {
-        let mut settings = String::new();
-        for Timeout { setting, proposed, .. } in &self.timeouts {
-            if let Some(proposed) = proposed {
-                let _ = writeln!(settings, "{setting} = \"{}\"", format_duration(*proposed));
-            }
-        }
-        if settings.is_empty() {
-            return "The configured timeouts fit this account.\n".to_owned();
-        }
-        format!("Better timeouts for the section [clusters.NAME.timing]:\n{settings}")
-    }
-
-    fn tables(&self, style: Style) -> String {
-        let mut steps = TextTable::new(&["STEP", "TIME"]);
-        for (step, duration) in &self.durations {
-            steps.row(vec![plain(step.describe()), plain(format_duration(*duration))]);
-        }
-
-        let mut timeouts = TextTable::new(&["TIMEOUT", "CONFIGURED", "NEEDED"]);
-        for timeout in &self.timeouts {
-            timeouts.row(vec![
-                plain(timeout.setting),
-                plain(format_duration(timeout.configured)),
-                plain(format_duration(timeout.needed)),
-            ]);
-        }
-
-        let mut parts = vec![steps.render(style), timeouts.render(style)];
-        if self.durations.contains_key(&Step::Health) {
-            parts.push(style.wrap(HEALTH_IS_LATE));
-        }
-        parts.join("\n")
-    }
-}
-
-fn timeout_document(timeout: &Timeout) -> Value {
-    json!({
-        "setting": timeout.setting,
-        "configured": seconds(timeout.configured),
-        "needed": seconds(timeout.needed),
-        "proposed": timeout.proposed.map(format_duration),
-    })
-}
-
-/// Returns a duration in seconds, rounded to milliseconds.
-fn seconds(duration: Duration) -> f64 {
-    (duration.as_secs_f64() * 1000.0).round() / 1000.0
 }
