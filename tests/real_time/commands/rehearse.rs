@@ -344,6 +344,7 @@ fn a_limit_on_tags_is_reported_without_names_and_the_tags_go_before_the_removal(
     let flags = ["--yes", "--output", "text", "--report", path.to_str().unwrap()];
     let (code, out, err) = rehearse(&api, "5m", &flags);
     assert!(code == 1 && err.contains("A droplet can only have 6 tags"), "{out} {err}");
+    assert!(err.contains("Request ID") && err.contains("To go on"), "{err}");
     assert!(out.contains("6 of the 12 tags") && out.contains("stays refused"), "{out}");
 
     let text = std::fs::read_to_string(path).unwrap();

@@ -11,6 +11,7 @@ use crate::app::commands::text::{TextTable, colored, plain};
 use crate::app::commands::{DoctorArgs, Global};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::refusals::{RefusalReport, way_on};
 use crate::app::program::session::Session;
 use crate::app::program::settle::settle;
 use crate::app::program::subject::Unconfigured;
@@ -47,7 +48,13 @@ pub async fn run(
     settle(&session.cloud, session.spec(), console).await;
     write(&report, path)?;
     console.note(&summary(&report, path, console.style));
-    exit
+
+    let is_growth = false;
+    let log = session.client.write_log();
+    match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), is_growth)) {
+        Some(refusals) => Ok(refusals.conclude(exit, &session.command_flags, console)),
+        None => exit,
+    }
 }
 
 async fn read_and_save(
