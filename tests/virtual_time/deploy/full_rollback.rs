@@ -201,4 +201,5 @@ async fn a_rollback_does_not_take_its_own_successor_for_that_of_another_operatio
     };
     let (_, texts) = tokio::join!(roll_back(&bench), read_until_replaced);
     assert!(texts.contains("to start") && !texts.contains("another operation to"), "{texts}");
+    assert!(!texts.contains("blocked"), "{texts}");
 }
