@@ -297,7 +297,7 @@ fn scale_asks_again_if_the_cluster_has_changed_during_its_question() {
     site.run("down --yes", 0);
 
     terminal.keys("y\n");
-    terminal.expect("Add clones web002, web003");
+    terminal.expect("Add clones web003, web004");
     assert_eq!(site.api.droplets().len(), 2);
     terminal.keys("y\n");
     assert_eq!((terminal.wait_for_end(), site.api.members().len()), (0, 4));
