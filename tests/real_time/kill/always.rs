@@ -256,6 +256,7 @@ impl Checks {
             operation(tag).is_some()
                 || is_check(tag)
                 || is_reservation(tag)
+                || tag.starts_with("dropscale-rehearsal-fill:")
                 || (tag == TAG && is_in_operation)
         };
         if !changed_tags.all(may_change) {
