@@ -51,7 +51,8 @@ fn errors_that_have_ended_with_a_detach_buy_nothing() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_next_droplet_that_fails_gets_a_trial_of_its_own() {
-    let day = site(55).with(Trouble::since(Kind::Broken, 30).on("web002"));
+    // web002 is removed at the start, and web003 is the first clone that is added.
+    let day = site(55).with(Trouble::since(Kind::Broken, 30).on("web003"));
     let outcome = detach("web001", TAKEN_OUT_AT, &day);
     assert!(additions_between(30, 48, &outcome) > 0);
 }
