@@ -64,8 +64,13 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
         servers.wait_for_logs();
         let (code, document) = summary(&fleet, &["--since", "5m"]);
         // Emptying the logs has the effect of a rotation to another folder. On a busy machine, one
-        // droplet also gets its requests many seconds before the next one.
-        let about_time = ["only known since", "requests logged before", "requests logged since"];
+        // droplet also gets its requests many seconds before the next one, or between two batches.
+        let about_time = [
+            "only known since",
+            "requests logged before",
+            "requests logged since",
+            "requests logged from",
+        ];
         let mut notes = document["notes"].as_array().unwrap().iter().map(Value::to_string);
         let has_other_notes = notes.any(|note| !about_time.iter().any(|it| note.contains(it)));
         assert!(code == 0 && !has_other_notes, "{document:#}");
