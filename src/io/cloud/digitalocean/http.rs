@@ -18,6 +18,7 @@ use super::failure::{self, FailedRequest};
 use super::options::ClientOptions;
 use super::proxy::explain_connection;
 use super::series_names::load_balancer_series_name;
+use super::user_data::hide_quotes;
 use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::error::NO_REQUEST;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
@@ -207,7 +208,10 @@ async fn exchange(
         body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() })
     } else {
         let body = read_error_body(&mut response).await;
-        Err(FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after))
+        let mut failed =
+            FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after);
+        failed.error.message = hide_quotes(&failed.error.message, request);
+        Err(failed)
     };
     (headers, result)
 }

@@ -4,7 +4,7 @@
 //! request for one response, `failure` finds out what an error means, and `retry` decides whether
 //! to try again. `wire` reads the JSON. `droplets` combines the lists of droplets, and `scopes`
 //! checks the token. `proxy` names the proxy of a failed connection. `write_log` keeps the writes
-//! that were refused.
+//! that were refused, and `user_data` hides secrets that an error quotes.
 
 mod access;
 mod account;
@@ -26,6 +26,7 @@ mod rate_limit;
 mod retry;
 mod scopes;
 mod series_names;
+mod user_data;
 pub(crate) mod wire;
 mod write;
 mod write_log;
