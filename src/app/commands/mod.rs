@@ -67,7 +67,7 @@ use crate::app::program::lookup::{Lookup, Opened};
 pub(crate) use crate::app::program::options::Global;
 pub use crate::app::program::options::Output;
 use crate::app::program::printable::print_error;
-use crate::app::program::refusals::{RefusalReport, way_on};
+use crate::app::program::refusals::{Purpose, RefusalReport, way_on};
 use crate::app::program::session::{Session, block_on};
 use crate::app::program::settle::{change, settling};
 use crate::app::program::subject::Subject;
@@ -321,9 +321,13 @@ impl Invocation<'_> {
         session: &Session,
     ) -> Result<Exit, Failure> {
         use CliCommand as C;
-        let is_growth = matches!(self.command, Some(C::Up(_) | C::Scale(_) | C::Auto(_)));
+        let purpose = match self.command {
+            Some(C::Up(_) | C::Scale(_) | C::Auto(_)) => Purpose::Growth,
+            Some(C::Deploy(args)) => Purpose::Release(args.flags()),
+            _ => Purpose::Other,
+        };
         let log = session.client.write_log();
-        match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), is_growth)) {
+        match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), &purpose)) {
             Some(report) => Ok(report.conclude(result, &session.command_flags, self.console)),
             None => result,
         }

@@ -15,6 +15,18 @@ const SUPPORT: &str = "https://cloudsupport.digitalocean.com";
 /// What a person has to know about the refused writes of a command.
 pub struct RefusalReport {
     lines: Vec<Advice>,
+    purchases: Vec<Purchase>,
+    /// Whether something is still billed because its deletion was refused.
+    has_refused_deletion: bool,
+}
+
+/// What a command wants, as far as the way on depends on it.
+pub enum Purpose {
+    /// More droplets of the version in use.
+    Growth,
+    /// A release, with the words of its flags.
+    Release(Vec<String>),
+    Other,
 }
 
 impl RefusalReport {
@@ -32,7 +44,7 @@ impl RefusalReport {
         }
 
         let mut ways: Vec<Advice> = Vec::new();
-        for refused in log.refused.iter().filter(|it| it.error.is_unforeseen_refusal()) {
+        for refused in log.refused.iter().filter(|it| it.needs_way_on()) {
             let way = advise!("  - {}", way_on(refused));
             if !ways.contains(&way) {
                 ways.push(way);
@@ -44,13 +56,32 @@ impl RefusalReport {
             lines.push(advise!("  - If that does not help, send the request ID to {SUPPORT}"));
         }
 
-        if log.purchases.is_empty() {
-            lines.push("Nothing that this command has created is still billed.".into());
-        } else {
-            lines.push("This command has created the following, which is still billed:".into());
-            lines.extend(log.purchases.iter().map(describe_purchase));
+        let has_refused_deletion = log.refused.iter().any(|refused| {
+            matches!(refused.write, Write::DeleteDroplet { .. } | Write::DeleteSnapshot { .. })
+        });
+        Some(Self { lines, purchases: log.purchases.clone(), has_refused_deletion })
+    }
+
+    /// Lists what is billed. After a success, that is what the person has asked for.
+    fn describe_bill(&self, has_succeeded: bool) -> Vec<Advice> {
+        if self.purchases.is_empty() {
+            if self.has_refused_deletion {
+                return Vec::new();
+            }
+            return vec!["This command has created nothing that is billed.".into()];
         }
-        Some(Self { lines })
+
+        let mut lines: Vec<Advice> =
+            vec!["This command has created the following, which is still billed:".into()];
+        for purchase in &self.purchases {
+            let name = name_purchase(purchase);
+            lines.push(if has_succeeded {
+                advise!("  - {name}")
+            } else {
+                advise!("  - {name}. {}", advise_removal(purchase))
+            });
+        }
+        lines
     }
 
     /// Prints the command's failure, if it has one, and then the report. Returns the exit code.
@@ -65,7 +96,9 @@ impl RefusalReport {
             console.fail(&Failure { message, ..failure })
         });
 
-        let lines = self.lines.iter().map(|line| safe(&flags.complete(line), console.style));
+        let bill = self.describe_bill(exit == Exit::Done);
+        let lines = self.lines.iter().chain(&bill);
+        let lines = lines.map(|line| safe(&flags.complete(line), console.style));
         let text = format!("\n{}", lines.collect::<Vec<_>>().join("\n"));
         if exit == Exit::Done {
             console.note(&text);
@@ -87,29 +120,35 @@ fn describe_request(refused: &RefusedWrite) -> [Advice; 4] {
     ]
 }
 
-fn describe_purchase(purchase: &Purchase) -> Advice {
-    let Purchase { kind, name, id, is_confirmed } = purchase;
-    let doubt = if *is_confirmed { "" } else { ", unless its request was lost" };
-    match (kind, id) {
+fn name_purchase(purchase: &Purchase) -> String {
+    let noun = match purchase.kind {
+        PurchaseKind::Droplet => "clone",
+        PurchaseKind::LoadBalancer => "load balancer",
+        PurchaseKind::Snapshot => "snapshot",
+    };
+    let doubt = if purchase.is_confirmed { "" } else { ", unless its request was lost" };
+    format!("The {noun} {}{doubt}", purchase.name)
+}
+
+fn advise_removal(purchase: &Purchase) -> Advice {
+    match (purchase.kind, &purchase.id) {
         // Another droplet can have the name by the time that someone runs the command.
         (PurchaseKind::Droplet, Some(id)) => advise!(
-            "  - The clone {name}. To remove it, run {}. If that fails, destroy it at {}",
-            command(["down", id]),
+            "To remove it, run {}. If that fails, destroy it at {}",
+            command(["down", id.as_str()]),
             droplet_page(id)
         ),
         (PurchaseKind::Droplet, None) => advise!(
-            "  - The clone {name}{doubt}. If {} lists it, remove it with {}",
+            "If {} lists it, remove it with {}",
             dropscale("status"),
-            command(["down", name])
+            command(["down", purchase.name.as_str()])
         ),
         (PurchaseKind::LoadBalancer, _) => advise!(
-            "  - The load balancer {name}{doubt}. If you give up the cluster, destroy it at \
-             {CONTROL_PANEL}/networking/load_balancers"
+            "If you give up the cluster, destroy it at {CONTROL_PANEL}/networking/load_balancers"
         ),
-        (PurchaseKind::Snapshot, _) => advise!(
-            "  - The snapshot {name}{doubt}. If no cluster is to use it, delete it at \
-             {CONTROL_PANEL}/images/snapshots"
-        ),
+        (PurchaseKind::Snapshot, _) => {
+            advise!("If no cluster is to use it, delete it at {CONTROL_PANEL}/images/snapshots")
+        }
     }
 }
 
@@ -117,9 +156,9 @@ pub fn droplet_page(id: &str) -> String {
     format!("{CONTROL_PANEL}/droplets/{id}")
 }
 
-/// Returns the way on for a command that changes a configured cluster. `is_growth` is true if the
-/// command only wants more droplets of the version in use.
-pub fn way_on(refused: &RefusedWrite, spec: &ClusterSpec, is_growth: bool) -> Advice {
+/// Returns the way on for a command that changes a configured cluster.
+pub fn way_on(refused: &RefusedWrite, spec: &ClusterSpec, purpose: &Purpose) -> Advice {
+    let is_growth = matches!(purpose, Purpose::Growth);
     let fix = dropscale("doctor --fix");
     match &refused.write {
         Write::CreateDroplet { name } if is_growth && can_join_by_hand(spec) => {
@@ -131,12 +170,13 @@ pub fn way_on(refused: &RefusedWrite, spec: &ClusterSpec, is_growth: bool) -> Ad
              configuration, and repeat the command"
                 .into()
         }
-        Write::TakeSnapshot { droplet, name } => advise!(
-            "Take a snapshot named {name} at {}. Once it exists, repeat the command with that \
-             name, as in {}",
-            droplet_page(droplet),
-            command(["deploy", name])
-        ),
+        Write::TakeSnapshot { name, .. } => {
+            let mut words = vec!["deploy".to_owned(), name.clone()];
+            if let Purpose::Release(flags) = purpose {
+                words.extend_from_slice(flags);
+            }
+            advise!("{}. Once it exists, run {}", by_hand(&refused.write), command(words))
+        }
         Write::Attach { balancer, .. } | Write::Detach { balancer, .. } => advise!(
             "Let the load balancer choose its droplets by a tag, so that this request is not \
              needed. First give all its droplets the tag {SERVING}{}, and then select that tag at \
@@ -177,6 +217,18 @@ fn advise_own_droplet(name: &str, refused: &RefusedWrite, spec: &ClusterSpec) ->
     }
     if body["public_networking"] == false {
         values.push("no public address".to_owned());
+    }
+    if body["ipv6"] == true {
+        values.push("IPv6".to_owned());
+    }
+    if body["monitoring"] == true {
+        values.push("monitoring".to_owned());
+    }
+    if !spec.clone.ssh_keys.is_empty() {
+        values.push(format!(
+            "the SSH keys from `clone.ssh_keys` ({})",
+            spec.clone.ssh_keys.join(", ")
+        ));
     }
     if spec.clone.user_data.is_some() {
         values.push("the user data from `clone.user_data_file`".to_owned());

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use regex::Regex;
 use serde_json::{Value, json};
 
@@ -123,7 +123,7 @@ impl Account {
     /// `None` if the command has not sent the write this time.
     fn run_refused(&self, line: &str) -> Option<String> {
         let before = self.billed();
-        let text = self.run(line).text;
+        let Ended { text, code, .. } = self.run(line);
         let context = format!("{line}, with {} refused:\n{text}", self.refused_kind);
         println!("{context}");
         let refused = self.refused.lock().unwrap().clone();
@@ -148,12 +148,18 @@ impl Account {
 
         let created: BTreeSet<String> =
             self.billed().difference(&before).map(|(_, name)| name.clone()).collect();
-        let entry =
-            Regex::new(r"- The (?:clone|load balancer|snapshot) (\S+)\. .*https://").unwrap();
-        let listed: BTreeSet<String> =
-            entry.captures_iter(&text).map(|found| found[1].to_owned()).collect();
+        let entry = Regex::new(r"- The (?:clone|load balancer|snapshot) ([\w-]+)(.*)").unwrap();
+        let mut listed = BTreeSet::new();
+        for found in entry.captures_iter(&text) {
+            listed.insert(found[1].to_owned());
+            let says_how_to_remove = found[2].contains("https://");
+            assert_eq!(says_how_to_remove, code != Some(0), "{context}");
+        }
         assert_eq!(created, listed, "{context}");
-        assert_eq!(created.is_empty(), text.contains("Nothing that this command"), "{context}");
+        let is_deletion =
+            ["DELETE droplets ID", "DELETE snapshots ID"].contains(&self.refused_kind.as_str());
+        let says_nothing = text.contains("has created nothing that is billed");
+        assert_eq!(says_nothing, created.is_empty() && !is_deletion, "{context}");
 
         let (_, rest) = text.split_once("To go on:\n").unwrap_or_else(|| panic!("{context}"));
         if line.starts_with("init") {
@@ -179,7 +185,8 @@ impl Account {
         assert!(!lines.is_empty(), "{way_on}");
         for line in lines {
             let consent = if line.contains("--yes") { "" } else { " --yes" };
-            self.succeed(&format!("{line}{consent}"));
+            let unquoted = shell_words::split(line).unwrap().join(" ");
+            self.succeed(&format!("{unquoted}{consent}"));
         }
     }
 
@@ -344,7 +351,8 @@ fn init_takes_over_a_snapshot_from_the_control_panel() {
 #[ignore = "waits for a release"]
 fn deploy_releases_a_snapshot_from_the_control_panel() {
     let account = Account::new(cluster(), "POST droplets ID actions snapshot");
-    let way_on = account.run_refused("deploy --yes").unwrap();
+    let way_on = account.run_refused("deploy --retire-base=false --yes").unwrap();
+    assert!(way_on.contains(" '--retire-base=false' --yes`"), "{way_on}");
     take_snapshot_by_hand(&account, &way_on);
 
     account.run_suggested(&way_on);
@@ -355,6 +363,7 @@ fn deploy_releases_a_snapshot_from_the_control_panel() {
 fn a_cluster_grows_by_a_droplet_from_the_control_panel() {
     let account = Account::new(cluster(), "POST droplets");
     let way_on = account.run_refused("up --yes").unwrap();
+    assert!(way_on.contains(" monitoring, "), "{way_on}");
 
     let value = |words: &str| word_after(&way_on, words);
     let droplet = json!({
@@ -366,4 +375,30 @@ fn a_cluster_grows_by_a_droplet_from_the_control_panel() {
 
     account.run_suggested(&way_on);
     assert_eq!(account.site.api.members(), ["base", "web001", "web002"]);
+}
+
+#[test]
+fn a_refusal_that_resembles_another_error_has_a_way_on_too() {
+    for (status, message) in [
+        (422, "invalid size_unit for this account"),
+        (422, "Something went wrong, please try again"),
+        (404, "The resource you requested could not be found."),
+    ] {
+        let site = plain_site();
+        site.api.world.with(|world| {
+            world.inject(move |call| match (call.method, call.path.as_str()) {
+                ("POST", "/v2/load_balancers") => ApiFault::Error(ApiError::new(status, message)),
+                _ => ApiFault::None,
+            });
+        });
+        let ended = site.run("init --yes", 1);
+        ended.says(message).says("To go on:\n  - Create the load balancer web-lb");
+        assert!(!ended.text.contains("in the configuration"), "{}", ended.text);
+    }
+}
+
+#[test]
+fn the_clone_of_a_successful_command_is_listed_without_the_advice_to_remove_it() {
+    let account = Account::new(cluster(), "POST projects ID resources");
+    assert!(account.run_refused("up --yes").unwrap().contains("Move the droplet"));
 }

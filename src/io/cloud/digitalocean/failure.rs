@@ -74,8 +74,9 @@ fn kind(
         says("pending event") || says("blocking events") || says("please try again");
     let is_droplet_limit = says("droplet limit") || says("will exceed your");
     // A size can be sold out, retired or limited to some accounts.
-    let is_size_refused =
-        says("size") && (says("available") || says("invalid size") || says("restricted"));
+    let is_size_refused = request.segments == ["droplets"]
+        && says("size")
+        && (says("available") || says("invalid size") || says("restricted"));
 
     match status {
         401 if is_html => CloudErrorKind::LoginPage,

@@ -35,6 +35,11 @@ impl RefusedWrite {
         }
     }
 
+    /// Returns true if the error's own advice may not help.
+    pub fn needs_way_on(&self) -> bool {
+        self.error.is_unforeseen_refusal() || self.error.is_transient() || self.error.is_not_found()
+    }
+
     /// Returns true if the same kind of write has got the same answer.
     pub fn is_like(&self, other: &Self) -> bool {
         discriminant(&self.write) == discriminant(&other.write)
@@ -92,20 +97,20 @@ impl WriteLog {
         error: &CloudError,
         request_id: Option<String>,
     ) {
-        use CloudErrorKind::{AccountLimit, NotFound, Rejected, SizeUnavailable};
         let Some(write) = Write::of(request) else { return };
         self.add_past_refusal(&write, request, error);
-        match error.kind {
-            _ if error.may_have_succeeded() => self.add_purchase(&write, None),
-            NotFound if matches!(write, Write::DeleteDroplet { .. }) => self.note_done(&write),
-            Rejected | AccountLimit | SizeUnavailable => self.add_refusal(RefusedWrite {
+        if error.may_have_succeeded() {
+            self.add_purchase(&write, None);
+        } else if error.is_not_found() && matches!(write, Write::DeleteDroplet { .. }) {
+            self.note_done(&write);
+        } else if is_refusal(&write, error) {
+            self.add_refusal(RefusedWrite {
                 write,
                 body: request.body.clone().map(without_user_data),
                 error: error.clone(),
                 request_id,
                 is_droplet_deleted: false,
-            }),
-            _ => {}
+            });
         }
     }
 
@@ -172,6 +177,29 @@ impl WriteLog {
             .retain(|other| other.is_confirmed || other.kind != kind || other.name != *name);
         let purchase = Purchase { kind, name: name.clone(), id, is_confirmed: response.is_some() };
         push_bounded(&mut self.purchases, purchase);
+    }
+}
+
+/// Returns true if an answer may be about the request itself, and so may never change.
+fn is_refusal(write: &Write, error: &CloudError) -> bool {
+    match error.kind {
+        CloudErrorKind::Rejected
+        | CloudErrorKind::AccountLimit
+        | CloudErrorKind::SizeUnavailable => true,
+        // Unlike a pending event, this answer gives no reason why the fault should pass.
+        CloudErrorKind::Temporary => {
+            error.is_pending_event() && error.message.to_lowercase().contains("try again")
+        }
+        // For other writes, this only means that their resource is gone, or is not visible yet.
+        CloudErrorKind::NotFound => matches!(
+            write,
+            Write::CreateDroplet { .. }
+                | Write::CreateLoadBalancer { .. }
+                | Write::OrderCertificate { .. }
+                | Write::TakeSnapshot { .. }
+                | Write::CreateTag { .. }
+        ),
+        _ => false,
     }
 }
 

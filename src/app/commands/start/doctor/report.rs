@@ -11,7 +11,7 @@ use crate::app::commands::text::{TextTable, colored, plain};
 use crate::app::commands::{DoctorArgs, Global};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::refusals::{RefusalReport, way_on};
+use crate::app::program::refusals::{Purpose, RefusalReport, way_on};
 use crate::app::program::session::Session;
 use crate::app::program::settle::settle;
 use crate::app::program::subject::Unconfigured;
@@ -49,9 +49,8 @@ pub async fn run(
     write(&report, path)?;
     console.note(&summary(&report, path, console.style));
 
-    let is_growth = false;
     let log = session.client.write_log();
-    match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), is_growth)) {
+    match RefusalReport::new(&log, |refused| way_on(refused, session.spec(), &Purpose::Other)) {
         Some(refusals) => Ok(refusals.conclude(exit, &session.command_flags, console)),
         None => exit,
     }
