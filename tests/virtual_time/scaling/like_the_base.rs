@@ -6,7 +6,7 @@ use std::time::Duration;
 use dropscale::cluster::{Advice, Droplet};
 use dropscale::model::findings::{Finding, findings};
 use dropscale::scaling::{Change, Outcome, PlanOptions};
-use dropscale::simulator::{ApiError, ApiFault, LastingFault};
+use dropscale::simulator::{ApiError, ApiFault, Call, LastingFault};
 use tokio::time::{Instant, sleep};
 
 use super::bench::Bench;
@@ -90,6 +90,19 @@ async fn a_refused_subnet_is_left_out_and_nothing_else() {
         assert!(clone.is_private() && clone.vpc == base.vpc && clone.has_tag("web"), "{clone:?}");
         assert_eq!(bench.creates(), 2);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_subnet_is_not_blamed_if_the_request_without_it_fails_too() {
+    let bench = refusing_subnets("", ApiError::unprocessable("invalid request"));
+    let refuse_creation = |call: &Call| match (call.method, call.path.as_str()) {
+        ("POST", "/v2/droplets") => ApiFault::Error(ApiError::unprocessable("invalid request")),
+        _ => ApiFault::None,
+    };
+    bench.world.with(|world| world.inject(refuse_creation));
+
+    let state = format!("{:?}", bench.up().await);
+    assert!(state.contains("trying without") && !state.contains("default subnet"), "{state}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,10 +11,23 @@ use crate::model::cluster::{
     elapsed, format_duration,
 };
 
-const WITHOUT_AGENT: &str =
-    "DigitalOcean refused to install the metrics agent, so clones need it in their snapshot";
-const WITHOUT_SUBNET: &str =
-    "DigitalOcean refused the base droplet's subnet, so the clone is in the VPC's default subnet";
+/// A field of the create request that a clone can do without.
+struct OptionalField {
+    name: &'static str,
+    /// What the clone lacks. That is only true once a request without the field has succeeded.
+    warning: &'static str,
+}
+
+const AGENT: OptionalField = OptionalField {
+    name: "the metrics agent",
+    warning: "DigitalOcean refused to install the metrics agent, so clones need it in their \
+              snapshot",
+};
+const SUBNET: OptionalField = OptionalField {
+    name: "the base droplet's subnet",
+    warning: "DigitalOcean refused the base droplet's subnet, so the clone is in the VPC's default \
+              subnet",
+};
 
 /// A droplet that DigitalOcean has accepted.
 pub struct Created {
@@ -51,9 +64,9 @@ pub async fn create(
         }
 
         work.set_leftover(None);
-        if let Some(warning) = drop_refused_field(request, &error, &work.run.spec.clone) {
-            work.note(warning);
-            warnings.push(warning);
+        if let Some(field) = drop_refused_field(request, &error, &work.run.spec.clone) {
+            work.note(format!("the request was refused; trying without {}", field.name));
+            warnings.push(field.warning);
         } else if error.kind == CloudErrorKind::SizeUnavailable
             && let Some(size) = other_sizes.next()
         {
@@ -66,19 +79,18 @@ pub async fn create(
 }
 
 /// Takes the field out of the request that DigitalOcean has refused, if a clone can do without it.
-/// Returns the warning about that.
 fn drop_refused_field(
     request: &mut NewDroplet,
     error: &CloudError,
     settings: &CloneSpec,
-) -> Option<&'static str> {
+) -> Option<OptionalField> {
     if request.monitoring && !settings.requires_monitoring && error.refuses_monitoring() {
         request.monitoring = false;
-        return Some(WITHOUT_AGENT);
+        return Some(AGENT);
     }
     if request.subnet.is_some() && error.may_refuse_subnet() {
         request.subnet = None;
-        return Some(WITHOUT_SUBNET);
+        return Some(SUBNET);
     }
     None
 }
