@@ -89,7 +89,8 @@ impl CloudError {
     pub fn may_have_succeeded(&self) -> bool {
         match self.kind {
             CloudErrorKind::Unreachable | CloudErrorKind::InvalidResponse => true,
-            CloudErrorKind::Temporary => self.status.is_none_or(|status| status >= 500),
+            // A proxy can answer 408 after it has passed the request on.
+            CloudErrorKind::Temporary => matches!(self.status, None | Some(408 | 500..)),
             _ => false,
         }
     }
@@ -320,6 +321,14 @@ mod tests {
             request: "GET /v2/droplets".to_owned(),
             status: Some(status),
             message: message.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_timeout_leaves_open_whether_the_request_has_succeeded() {
+        for (status, may_have_succeeded) in [(408, true), (503, true), (409, false), (425, false)] {
+            let failure = error(CloudErrorKind::Temporary, status, "later");
+            assert_eq!(failure.may_have_succeeded(), may_have_succeeded, "{status}");
         }
     }
 
