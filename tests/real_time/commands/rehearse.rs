@@ -381,11 +381,14 @@ fn a_write_that_stays_refused_fails_the_rehearsal_unless_it_is_optional() {
         assert_eq!(api.droplets(), ["base", "web001"]);
     };
     let is_project: fn(&Call) -> bool = |call| call.path.starts_with("/v2/projects");
+    let is_shutdown: fn(&Call) -> bool =
+        |call| call.method == "POST" && call.path.ends_with("/actions");
     // The removal itself does without the deletion of its draining tag.
     let is_clean_up: fn(&Call) -> bool =
         |call| call.method == "DELETE" && call.path.contains("dropscale:draining");
     std::thread::scope(|scope| {
         scope.spawn(|| check(is_project, ApiError::missing_scope(), 0, "optional"));
+        scope.spawn(|| check(is_shutdown, ApiError::unprocessable("no"), 0, "optional"));
         scope.spawn(|| check(is_clean_up, ApiError::unprocessable("no"), 1, "stays_refused"));
         scope.spawn(|| check(is_filling, ApiError::missing_scope(), 4, "stays_refused"));
     });

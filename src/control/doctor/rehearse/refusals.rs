@@ -46,12 +46,21 @@ impl From<PastRefusal> for RefusalSummary {
     fn from(refusal: PastRefusal) -> Self {
         let end = if refusal.is_overcome {
             RefusalEnd::AcceptedLater
-        } else if matches!(refusal.write, Write::AssignToProject { .. }) {
+        } else if is_optional(&refusal.write) {
             RefusalEnd::Optional
         } else {
             RefusalEnd::Lasting
         };
         Self { write: anonymous_request(&refusal.write), end, error: refusal.error }
+    }
+}
+
+fn is_optional(write: &Write) -> bool {
+    match write {
+        Write::AssignToProject { .. } => true,
+        // A removal deletes its clone even if that cannot be shut down.
+        Write::Power { action, .. } => action == "shutdown",
+        _ => false,
     }
 }
 
