@@ -92,11 +92,11 @@ impl Movement {
         let first = *record.droplets.first()?;
         let result = record.end.map(|end| end.result);
         let is_done = matches!(result, Some(WorkResult::Done | WorkResult::Unchecked));
-        let is_gone = observation.member(first).is_none();
+        let has_disappeared = observation.member(first).is_none();
         let is_outside = observation.member(first).is_some_and(|member| !member.attached);
 
         let (direction, at) = match record.task {
-            Task::Remove if !is_gone || was_taken_out(first, observation) => return None,
+            Task::Remove if !has_disappeared || was_taken_out(first, observation) => return None,
             Task::Detach if !is_done && !is_outside => return None,
             Task::Reboot | Task::PowerCycle | Task::Command
                 if result == Some(WorkResult::Refused) =>
