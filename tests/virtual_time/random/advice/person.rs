@@ -91,8 +91,7 @@ impl<'a> Person<'a> {
         let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
         let screen = Screen::of_published(published.clone(), options.clone(), SIZES[0]);
-        let second_screen =
-            SecondScreen::new(screen, &interface, stage.cloud.world().clone(), seed);
+        let second_screen = SecondScreen::new(screen, &interface, stage, seed);
         let screen = Screen::of_published(published, options, rng.choice(SIZES).unwrap());
         Self {
             stage,

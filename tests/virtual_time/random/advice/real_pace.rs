@@ -64,9 +64,14 @@ pub struct Changes {
     members: BTreeSet<(u64, bool)>,
     times: Vec<Timestamp>,
     failed_at: Option<Timestamp>,
+    trouble_ends: Vec<Timestamp>,
 }
 
 impl Changes {
+    pub fn new(stage: &Stage) -> Self {
+        Self { trouble_ends: stage.trouble_ends.clone(), ..Self::default() }
+    }
+
     pub fn observe(&mut self, world: &World, now: Timestamp) {
         let totals = world.totals();
         let failed = totals.failed_requests - self.failed_requests;
@@ -91,8 +96,10 @@ impl Changes {
         }
 
         let end = self.failed_at?;
-        let is_ended_by_change =
-            self.times.iter().any(|at| (end - TIME_TO_HELP..=end + GLANCE).contains(at));
+        let is_just_before_end = |at: &Timestamp| (end - TIME_TO_HELP..=end + GLANCE).contains(at);
+        // If the trouble was over at that time anyway, a change of the droplets was a coincidence.
+        let is_ended_by_change = self.times.iter().any(is_just_before_end)
+            && !self.trouble_ends.iter().any(is_just_before_end);
         if is_ended_by_change && now > end + MINUTE && PRESENT.is_match(row) {
             return Some("the first row says that requests fail, but a change has ended that");
         }
@@ -189,7 +196,7 @@ async fn watch(stage: &Stage, interface: &Handle, faults: &mut Vec<(&'static str
     let options = Options { clock: Arc::clone(world.clock()), ..fixtures::options() };
     let published = AppState::clone(&interface.state.borrow());
     let mut screen = Screen::of_published(published, options, SIZES[0]);
-    let mut changes = Changes::default();
+    let mut changes = Changes::new(stage);
     for glance in 0..usize::MAX {
         sleep(GLANCE).await;
         let now = world.clock().now();

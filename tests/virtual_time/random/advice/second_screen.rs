@@ -21,7 +21,7 @@ use super::purchases::Purchases;
 use super::real_pace::{Changes, find_wrong_age};
 use super::{events, figures, headline};
 use crate::random::traffic::day::{Day, Kind, Trouble};
-use crate::random::traffic::run::{MINUTE, run_with};
+use crate::random::traffic::run::{MINUTE, Stage, run_with};
 use crate::support::recorded_cluster::{API, RETENTION};
 use crate::tui::screen::Screen;
 
@@ -86,12 +86,13 @@ pub struct SecondScreen {
 }
 
 impl SecondScreen {
-    pub fn new(screen: Screen, interface: &Handle, world: SharedWorld, seed: u64) -> Self {
+    pub fn new(screen: Screen, interface: &Handle, stage: &Stage, seed: u64) -> Self {
+        let world = stage.cloud.world().clone();
         let mut rng = Rng::with_seed(seed);
         let glances = rng.usize(..TABS.len() * SIZES.len());
         let recording = Recording::start(interface);
         let purchases = Purchases::default();
-        let changes = Changes::default();
+        let changes = Changes::new(stage);
         Self { screen, world, rng, glances, truth: Vec::new(), recording, purchases, changes }
     }
 
@@ -216,7 +217,7 @@ fn a_screen_that_hides_an_outage_is_found() {
         let options = Options { clock: Arc::clone(world.clock()), ..fixtures::options() };
         let published = AppState::clone(&interface.state.borrow());
         let screen = Screen::of_published(published, options, SIZES[0]);
-        let mut second_screen = SecondScreen::new(screen, &interface, world.clone(), 0);
+        let mut second_screen = SecondScreen::new(screen, &interface, stage, 0);
         for _ in 0..13 {
             sleep(MINUTE).await;
             let state = Arc::clone(&interface.state.borrow());

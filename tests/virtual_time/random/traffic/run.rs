@@ -130,6 +130,8 @@ pub struct Stage {
     pub cloud: Arc<SimulatedCloud>,
     pub setup: ClusterSetup,
     pub nonces: Nonces,
+    /// When the troubles of the day end by themselves.
+    pub trouble_ends: Vec<Timestamp>,
     statements: Mutex<Vec<Statement>>,
     notifications: Mutex<Vec<String>>,
 }
@@ -258,10 +260,13 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             world.with(|world| store_limit(world, load, age_minutes, day.size));
         }
 
+        let start = Timestamp::from_second(EPOCH_S).unwrap();
+        let last_minutes = day.troubles.iter().filter_map(|trouble| trouble.until);
         let stage = Stage {
             cloud: Arc::new(simulation.cloud()),
             setup: day.setup(),
             nonces: simulation.nonces,
+            trouble_ends: last_minutes.map(|minute| start + MINUTE * minute).collect(),
             statements: Mutex::default(),
             notifications: Mutex::default(),
         };
