@@ -107,7 +107,7 @@ impl Observation {
         let failing_since = member.failing_since.unwrap_or(record.at);
         let is_explained = match record.end {
             None => self.is_running(record),
-            // Nobody has seen the droplet pass, so its first results can still be bad.
+            // The droplet has not passed a health check yet, so its first results can still fail.
             Some(end) if record.may_be_unchecked() => {
                 elapsed(end.at, failing_since) <= timing.metrics_step
             }

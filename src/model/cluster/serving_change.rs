@@ -21,7 +21,7 @@ const EARLIER_SHARE: f64 = 0.5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServingChange {
     movement: Movement,
-    /// False if the trouble has begun in the sample that spans the change, and so may be its result.
+    /// Whether requests already failed before the change. If not, the change may be the cause.
     follows_trouble: bool,
 }
 
@@ -42,7 +42,7 @@ enum Direction {
 }
 
 impl ServingChange {
-    /// Returns the last change that the newest responses do not wholly follow, whoever has made it.
+    /// Returns the last change by any machine, unless the newest sample lies entirely after it.
     pub fn find(observation: &Observation, timing: &Timing) -> Option<Self> {
         let samples = observation.recent_responses(timing)?;
         let newest = samples.last()?;

@@ -114,7 +114,7 @@ impl WriteLog {
         }
     }
 
-    /// Notes that the account is as a write wanted it, so that its refusals no longer matter.
+    /// Notes that a write has taken effect, so that its earlier refusals are not reported.
     pub(super) fn note_done(&mut self, write: &Write) {
         self.refused.retain(|refused| refused.write != *write);
         for refusal in self.past_refusals.iter_mut().filter(|refusal| refusal.write == *write) {

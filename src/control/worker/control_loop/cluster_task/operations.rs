@@ -307,7 +307,7 @@ impl ClusterTask<'_> {
     }
 
     pub(super) fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
-        // Whoever wanted a recovery has what they wanted.
+        // The recovery had nothing to do, which is no failure.
         if refusal == Refusal::NothingToFinish {
             return;
         }
